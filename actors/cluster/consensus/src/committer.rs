@@ -1,6 +1,6 @@
 //! On the leader: evaluates the batches of all nodes, and commits the result as one entry.
 //!
-//! An entry is only correct directly after the state that it was computed from. So there is one at a time, and it is
+//! An entry is only correct directly after the state that it was computed from. So only one entry is in flight at a time, and it is
 //! appended only in the term in which it was evaluated.
 
 use std::{collections::BTreeMap, io, sync::Arc};
@@ -18,10 +18,10 @@ use crate::{
     shared::Shared,
 };
 
-/// How far the leader's own disk may be behind those of the followers. These entries are in memory.
+/// How many bytes of entries the leader's own disk may lag behind the followers' disks. These entries are kept in memory.
 const MAX_UNSYNCED_OCTETS: u64 = 128 << 20;
 
-/// The number of the last batch of each process. Those up to it are repetitions, or their callers have given up.
+/// The number of the last batch of each process. Batches up to that number are duplicates, or their callers have given up.
 type LastBatches = BTreeMap<(NodeId, u64), u64>;
 
 pub(crate) async fn run(shared: Arc<Shared>) -> io::Result<()> {

@@ -15,7 +15,7 @@ use store::replica::{EvaluatedGroup, TaskAnswers};
 use crate::log::{Log, LogPosition, LogRecord};
 
 openraft::declare_raft_types!(
-    /// One leader for each term, as in the paper. Addresses are left to the transport.
+    /// The types for openraft. There is one leader for each term, as in the Raft paper. Node addresses are left to the transport.
     pub(crate) Types:
         D = Encoded,
         R = (),
@@ -24,7 +24,7 @@ openraft::declare_raft_types!(
         LeaderId = LeaderId<u64, NodeId>,
 );
 
-/// The first octet of everything that is encoded.
+/// The format version, which is the first byte of everything that is encoded.
 const VERSION: u8 = 1;
 
 const BLANK: u8 = 0;
@@ -35,10 +35,10 @@ const MEMBERS: u8 = 2;
 #[derive(Clone)]
 pub(crate) struct Encoded(pub(crate) Bytes);
 
-/// An entry that is not Raft's own.
+/// The content of a log entry, other than Raft's own entries.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Content {
-    /// What batches change, and their answers.
+    /// The writes of a group of batches, and the answers for each batch.
     Group(EvaluatedGroup, Vec<(BatchOrigin, TaskAnswers)>),
     /// Nodes that wait for this mark take a view of their store.
     Mark(u64),
@@ -48,9 +48,9 @@ pub(crate) enum Content {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct BatchOrigin {
     pub(crate) node: NodeId,
-    /// Distinguishes the starts of the node.
+    /// Identifies the process on that node, so that batches from before a restart can be told apart.
     pub(crate) run: u64,
-    /// Grows from batch to batch.
+    /// The batch's sequence number within its process.
     pub(crate) number: u64,
     /// Whether the node has streams of events.
     pub(crate) has_subscribers: bool,
@@ -59,7 +59,7 @@ pub(crate) struct BatchOrigin {
 /// Voters and learners.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Members {
-    /// Two sets during a change.
+    /// The set of voters. There are two sets during a change of members (joint consensus).
     pub(crate) voters: Vec<BTreeSet<NodeId>>,
     pub(crate) all: BTreeSet<NodeId>,
 }
@@ -71,7 +71,7 @@ pub struct Ballot {
     pub term: u64,
     /// The candidate.
     pub node: NodeId,
-    /// Whether it has won.
+    /// Whether the candidate has won the election.
     pub is_elected: bool,
 }
 
@@ -84,7 +84,7 @@ pub(crate) enum Request {
         previous: Option<LogPosition>,
         committed: Option<LogPosition>,
         records: Vec<LogRecord>,
-        /// Its answer only confirms the leader, not that anything is durable.
+        /// Whether this is a heartbeat. The answer to a heartbeat only confirms the leader, not that anything is durable.
         is_heartbeat: bool,
     },
     /// Answered with [`VoteAnswer`].
@@ -100,7 +100,7 @@ pub(crate) enum Request {
         to: NodeId,
         last: Option<LogPosition>,
     },
-    /// The leader's log begins after this index. Succeeds once the store of the receiver has it.
+    /// The leader's log begins after this index. Succeeds once the store of the receiver has applied that index.
     Purged { vote: Ballot, index: u64 },
     /// Answered with the index that a read must wait for.
     ReadIndex,
@@ -114,7 +114,7 @@ pub(crate) enum Request {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum AppendAnswer {
-    /// With the last index that the store has.
+    /// The entries were appended. The value is the last index that the node's store has applied.
     Appended(u64),
     Conflict,
     Outvoted(Ballot),
@@ -204,7 +204,7 @@ impl From<Vote<LeaderId<u64, NodeId>>> for Ballot {
 }
 
 impl Ballot {
-    /// For a simulation: the vote that the sender of a request has cast; with an answer, that of the node that answers.
+    /// For a simulation: the vote that the sender of a request has cast; if an answer is given, the vote of the node that answers.
     pub fn on_the_wire(request: &[u8], answer: Option<&[u8]>) -> io::Result<Option<Self>> {
         Ok(match (decode(request)?, answer) {
             (
@@ -221,7 +221,7 @@ impl Ballot {
         })
     }
 
-    /// The vote that a log has.
+    /// The vote that is saved in a log.
     pub fn saved_in(log: &Log) -> io::Result<Option<Self>> {
         log.vote().map(|vote| decode(&vote)).transpose()
     }

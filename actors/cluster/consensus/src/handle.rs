@@ -1,4 +1,5 @@
-//! Starts Raft on a node, and is the handle to it. It belongs to the process: no crash of an actor costs a vote.
+//! Starts Raft on a node, and is the handle to it. Raft belongs to the process, so that the crash of an actor never takes a voter
+//! out of the cluster.
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -35,14 +36,15 @@ use crate::{
     state_machine::ReplicatedStore,
 };
 
-/// The store is synced after this time, or this many octets of entries. Only entries before that are purged.
+/// The store is synced (a checkpoint) after this time, or after this many bytes of entries. Only entries before the last checkpoint
+/// are purged.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 const CHECKPOINT_OCTETS: u64 = 64 << 20;
 
 /// The time in which other nodes can still fetch entries that are to be wiped.
 const WIPE_DELAY: Duration = Duration::from_secs(5);
 
-/// Octets of entries after which the disk begins to write what they have changed in the store.
+/// After this many bytes of applied entries, the disk is told to start writing the store's changes.
 const WRITEBACK_OCTETS: u64 = 1 << 20;
 
 /// How long a change of the members, or a mark, may take. It can still be committed later.
@@ -219,7 +221,8 @@ impl Consensus {
         Ok(last.1)
     }
 
-    /// Has all entries from before the first call removed from the disk, whatever the retention. Says whether they are gone.
+    /// Requests that all entries from before the first call are removed from the disk, whatever the retention. Returns whether they
+    /// are gone yet.
     ///
     /// # Errors
     /// When the log cannot be written.
@@ -233,7 +236,7 @@ impl Consensus {
         Ok(true)
     }
 
-    /// Keeps the entries after an index even if they exceed the retention. `None` ends that.
+    /// Keeps the entries after an index even if they exceed the retention. `None` releases the hold.
     pub fn hold_log_after(&self, index: Option<u64>) {
         *self.shared.held_after.lock() = index;
     }
@@ -322,7 +325,7 @@ impl Consensus {
             if let Some(failure) = failures.borrow_and_update().clone() {
                 return failure;
             }
-            // The sender lives as long as this handle.
+            // `changed` cannot fail, because the sender lives as long as this handle.
             let _ = failures.changed().await;
         }
     }
@@ -340,7 +343,7 @@ impl Consensus {
         self.shared.local.storage.log.stop_waiting_for_room();
         let mut tasks = std::mem::take(&mut *self.tasks.lock());
         tasks.shutdown().await;
-        // If it has failed, that was reported.
+        // The result is ignored: a failure of Raft has been reported already.
         drop(self.shared.raft.shutdown().await);
     }
 }
@@ -351,17 +354,17 @@ fn raft_config(settings: &RaftSettings) -> openraft::Config {
         heartbeat_interval: millis(settings.heartbeat),
         election_timeout_min: millis(settings.election),
         election_timeout_max: millis(settings.lease()),
-        // A node that comes back must not depose a working leader.
+        // Pre-vote, because a node that comes back must not depose a working leader.
         enable_pre_vote: Some(true),
-        // A leader that can send but not receive stops its heartbeats, so that the others elect.
+        // A leader that can send but not receive stops its heartbeats, so that the others elect a new leader.
         quorum_loss_probe_interval: Some(millis(settings.lease() * 3)),
-        // The committer remembers the batches of its term in memory only.
+        // A restarted leader must not resume its term, because the committer remembers the batches of a term only in memory.
         enable_leader_restore: Some(false),
         // A follower can come back without entries that it has confirmed. The leader must then send them again; without
         // this it would go on counting them as stored there. See "A log that goes back" in docs/development/replication.md.
         allow_log_reversion: Some(true),
         backoff: Some("50ms 100ms ...250ms".to_owned()),
-        // Both are left to `limit_log`.
+        // Snapshots and purging are both left to `limit_log`.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         ..openraft::Config::default()
@@ -374,7 +377,7 @@ fn check_core(shared: &Shared) -> io::Result<()> {
     drop(reports.borrow_and_update());
     let has_ended = matches!(reports.changed().now_or_never(), Some(Err(_)));
 
-    // Read afterwards, so that an error that was reported just before the end is not taken for a panic.
+    // The running state is read afterwards, so that an error that was reported just before the end is not taken for a panic.
     shared
         .metrics(|it| it.running_state.clone())
         .map_err(io::Error::other)?;
@@ -384,7 +387,7 @@ fn check_core(shared: &Shared) -> io::Result<()> {
     Ok(())
 }
 
-/// Notes when there was a leader, and how old the commits are that the store has.
+/// Tracks when this node last had a leader, and how far its store lags behind the commits.
 async fn watch_progress(shared: Arc<Shared>) -> io::Result<()> {
     let (mut commits, mut term) = (VecDeque::new(), 0);
     loop {
@@ -396,14 +399,14 @@ async fn watch_progress(shared: Arc<Shared>) -> io::Result<()> {
             if shared.local.last().term == status.term {
                 commits.push_back((now, status.committed));
             }
-            // The leader may have started after this node last told it.
+            // A new leader may not know that this node has event subscribers. The barrier tells it.
             if std::mem::replace(&mut term, status.term) != term && store.replica().has_subscribers() {
                 drop(store.barrier());
             }
         }
         commits.retain(|(at, _)| at.elapsed() < GRACE);
         while let Some((at, _)) = commits.pop_front_if(|(_, index)| *index <= status.applied) {
-            // At the start, a node must have caught up closely, or it would take sessions and refuse them in turns.
+            // A node that is not yet current must catch up more closely, or it would flap between accepting and refusing sessions.
             if status.is_current || at.elapsed() < GRACE / 2 {
                 *shared.current_at.lock() = Some(at);
             }
@@ -412,8 +415,9 @@ async fn watch_progress(shared: Arc<Shared>) -> io::Result<()> {
     }
 }
 
-/// Makes this node a follower if no other has taken over in time. openraft would keep it a leader without heartbeats, which
-/// is never a candidate, even if no other node can be elected. It has no call for stepping down, but a vote has that effect.
+/// Makes this node a follower if a handover has failed, because no other node has taken over in time. openraft would keep it a
+/// leader without heartbeats, which is never a candidate, even if no other node can be elected. It has no call for stepping down,
+/// but a vote has that effect.
 async fn end_failed_handovers(shared: Arc<Shared>) -> io::Result<()> {
     loop {
         sleep(TICK).await;
@@ -440,7 +444,7 @@ async fn end_failed_handovers(shared: Arc<Shared>) -> io::Result<()> {
     }
 }
 
-/// Keeps the syncs of the store short, because no entry is applied during one.
+/// Starts writing the store's changes to disk early. This keeps syncs short, because no entry is applied during a sync.
 async fn write_back(shared: Arc<Shared>) -> io::Result<()> {
     let mut applied = shared.local.applied.subscribe();
     loop {

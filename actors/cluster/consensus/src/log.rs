@@ -45,13 +45,13 @@ pub type Synced = Box<dyn FnOnce(io::Result<()>) + Send>;
 #[derive(Clone)]
 pub struct Log {
     shared: Arc<Shared>,
-    /// `None` over a simulated disk, where the caller writes.
+    /// The thread that writes the log. `None` over a simulated disk, where the caller writes.
     thread: Option<Arc<WriterThread>>,
 }
 
 struct Shared {
     files: Arc<dyn LogFiles>,
-    /// Never held during I/O.
+    /// The log's state in memory. The lock is never held during I/O.
     state: Mutex<LogState>,
     changed: Condvar,
     writer: Mutex<LogWriter>,
@@ -63,8 +63,8 @@ struct WriterThread {
 }
 
 impl Log {
-    /// Opens or creates the log in `directory`. It reads only the newest file; damage in others is found by
-    /// [`read`](Self::read). `InvalidData` means that records are damaged, and [`discard`](Self::discard) helps.
+    /// Opens or creates the log in `directory`. It reads only the newest file; damage in others is found by [`read`](Self::read).
+    /// `InvalidData` means that records are damaged, which [`discard`](Self::discard) resolves.
     pub fn open(directory: &Path) -> io::Result<Self> {
         let shared = Shared::open(Arc::new(LogDirectory::open(directory)?), Sizes::DEFAULT)?;
         shared.files.set_waits_for_room(true);
@@ -85,8 +85,8 @@ impl Log {
         Ok(Self { shared, thread })
     }
 
-    /// Opens or creates a log on a simulated disk, with files and a cache that are so many times smaller than usual. It has
-    /// no thread: a change is written by the [`SCHEDULER`], or else during its call.
+    /// Opens or creates a log on a simulated disk, with files and a cache that are `smaller` times smaller than usual. It has no
+    /// thread: a change is written by the [`SCHEDULER`], or else during its call.
     pub fn simulated(disk: &SimulatedDisk, smaller: u64) -> io::Result<Self> {
         let sizes = Sizes {
             file: Sizes::DEFAULT.file / smaller,
@@ -163,8 +163,8 @@ impl Log {
             .then(|| cached.take_while(within(max_octets)).cloned().collect())
     }
 
-    /// The existing records of `range`, as long as their data fits `max_octets`; the first always fits.
-    /// `InvalidData` means that one is damaged.
+    /// The existing records of `range`, as long as their data fits `max_octets`; the first record is always returned. `InvalidData`
+    /// means that a record is damaged.
     pub fn read(&self, range: Range<u64>, max_octets: usize) -> io::Result<Vec<LogRecord>> {
         loop {
             let state = self.shared.state.lock();
@@ -189,12 +189,12 @@ impl Log {
         Ok(self.purged().map(|purged| purged.index))
     }
 
-    /// The index up to which records must be purged so that the rest takes at most `retention` octets.
+    /// The index up to which records must be purged so that the rest takes at most `retention` bytes.
     pub fn beyond(&self, retention: u64) -> Option<u64> {
         self.shared.state.lock().manifest.beyond(retention)
     }
 
-    /// Has the present files deleted instead of reused when their records are purged. Only the first call has an effect.
+    /// Marks the present files to be deleted instead of reused when their records are purged. Only the first call has an effect.
     pub(crate) fn retire_files(&self) {
         self.change(LogState::retire_files);
     }
@@ -204,7 +204,7 @@ impl Log {
         self.shared.state.lock().retired
     }
 
-    /// The size of the records that wait for the disk. They stay in memory, so the caller must limit it.
+    /// The bytes of records that are not synced yet. They stay in memory, so the caller must limit this amount.
     pub fn unsynced_octets(&self) -> u64 {
         self.shared.state.lock().unsynced_octets
     }
@@ -278,7 +278,7 @@ impl Shared {
         }
     }
 
-    /// The records `wanted` from `extents`, followed by `cached`.
+    /// Reads the `wanted` records from `extents` on disk, followed by the records in `cached`.
     fn read(
         &self,
         extents: &[Extent],

@@ -1,4 +1,4 @@
-//! The log as openraft wants it.
+//! Adapts the log to the storage traits of openraft.
 
 use std::{
     any::type_name_of_val,
@@ -26,7 +26,7 @@ use crate::{
     log::{Log, LogPosition, LogRecord, Synced},
 };
 
-/// Octets of entries that are read at once, to be sent or applied.
+/// The most bytes of entries that are read at once, to be sent or applied.
 pub(crate) const READ_OCTETS: usize = 2 << 20;
 
 #[derive(Clone)]
@@ -36,12 +36,12 @@ pub(crate) struct LogStorage {
     pub(crate) damage: Arc<OnceLock<String>>,
 }
 
-/// Runs work that blocks on another thread; in tests that have only one, in place.
+/// Runs blocking work on another thread. In single-threaded tests it runs in place.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     if let Some(schedule) = SCHEDULER.get() {
-        // Time can pass before the work, and between it and its caller.
+        // In a simulation, time can pass before the work runs, and again before its caller continues.
         let place = type_name_of_val(&work).split('<').next();
         let (kind, (sender, receiver)) = (place.unwrap_or_default(), oneshot::channel());
         let finish = move |result| schedule(kind, Box::new(|| drop(sender.send(result))));
@@ -139,7 +139,7 @@ impl RaftLogReader<Types> for LogStorage {
         self.entries(start..end, READ_OCTETS).await
     }
 
-    /// Reads in parts: a node may have gigabytes to apply.
+    /// Streams entries in parts, because a node may have gigabytes to apply.
     async fn entries_stream<R: RangeBounds<u64> + Clone + Debug + Send>(
         &mut self,
         range: R,

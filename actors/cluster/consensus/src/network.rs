@@ -23,10 +23,10 @@ use crate::{
     state_machine::ReplicatedStore,
 };
 
-/// The largest request or answer.
+/// The largest request or answer, in bytes.
 pub const MAX_MESSAGE_OCTETS: usize = 32 << 20;
 
-/// How long a request waits for its answer, and a second longer for each MiB.
+/// The timeout for a request. One second is added for each MiB of the request.
 const CALL_LIMIT: Duration = Duration::from_secs(2);
 
 /// Kinds of requests that must not wait for each other.
@@ -42,7 +42,8 @@ pub enum Lane {
 
 /// The network between the nodes. It may delay, lose, repeat and reorder requests.
 pub trait Transport: Send + Sync + 'static {
-    /// Has [`Consensus::handle`](crate::Consensus::handle) of another node answer a request. The caller sets the deadline.
+    /// Sends a request to another node, where [`Consensus::handle`](crate::Consensus::handle) answers it. The caller sets the
+    /// deadline.
     fn call(&self, to: NodeId, lane: Lane, request: Bytes) -> BoxFuture<'static, io::Result<Bytes>>;
 }
 
@@ -52,7 +53,7 @@ pub(crate) struct Network {
     pub(crate) local: Arc<ReplicatedStore>,
 }
 
-/// One lane to one node.
+/// The connection to one node for one [`Lane`].
 pub(crate) struct Link {
     network: Network,
     to: NodeId,
@@ -196,7 +197,7 @@ impl RaftNetworkV2<Types> for Link {
         self.ask_for_vote(request, true).await
     }
 
-    /// Sends no data. openraft repeats this until the node has rebuilt its store.
+    /// Tells the node that it needs a snapshot, but sends no data. openraft repeats this call until the node has rebuilt its store.
     async fn full_snapshot(
         &mut self,
         vote: VoteOf<Types>,

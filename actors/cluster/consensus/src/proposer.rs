@@ -15,7 +15,7 @@ use crate::{
     state_machine::Applied,
 };
 
-/// A batch is sent again after this time. The leader drops those that it cannot append, and ignores repetitions.
+/// The interval at which an unanswered batch is resent. The leader drops batches that it cannot append, and ignores duplicates.
 const REPEAT: Duration = Duration::from_millis(500);
 
 /// How long a batch waits for its answers while there is a leader.
@@ -47,7 +47,8 @@ pub(crate) async fn run(shared: Arc<Shared>) -> io::Result<()> {
     }
 }
 
-/// Returns the answers to those tasks that were committed; the others never will be. `None` if that is not known.
+/// Sends a batch to the leader. Returns the answers to the tasks that were committed; the others never will be. `None` if the
+/// outcome is unknown.
 async fn propose(
     shared: &Shared,
     leader: Ballot,
@@ -74,7 +75,7 @@ async fn propose(
     Ok(decided(&applied.borrow()))
 }
 
-/// Returns only if the leader will never take the batch.
+/// Keeps resending a batch. Returns only if the leader will never accept it.
 async fn send_repeatedly(
     shared: &Shared,
     leader: Ballot,

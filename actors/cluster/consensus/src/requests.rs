@@ -16,9 +16,10 @@ use crate::{
     shared::{Contact, RaftFailure, Shared, Submitted},
 };
 
-/// More elections than a node can have missed: one every two seconds for three weeks.
+/// The most terms that a request may be ahead. This is more elections than a node can have missed: one every two seconds for three
+/// weeks.
 const MAX_TERMS_AHEAD: u64 = 1_000_000;
-/// No index is so large that counting on could overflow.
+/// The largest log index that is accepted, so that incrementing an index cannot overflow.
 const MAX_INDEX: u64 = 1 << 62;
 
 pub(crate) async fn answer(shared: &Shared, from: NodeId, request: &[u8]) -> io::Result<Bytes> {
@@ -138,7 +139,7 @@ fn require(condition: bool, otherwise: &'static str) -> io::Result<()> {
 }
 
 async fn append(shared: &Shared, request: AppendEntriesRequest<Types>) -> io::Result<AppendAnswer> {
-    // Before the entries are synced: a node with a slow disk still has a leader.
+    // Note the contact before the entries are synced, so that a node with a slow disk still has a leader.
     note_contact(
         shared,
         request.vote.into(),
@@ -162,7 +163,7 @@ async fn append(shared: &Shared, request: AppendEntriesRequest<Types>) -> io::Re
 /// Answers a heartbeat while the log is being synced. openraft would wait for that, and a slow disk would end the lease.
 async fn confirm_leader(shared: &Shared, leader: Ballot) -> Option<AppendAnswer> {
     sleep(shared.settings.heartbeat / 10).await;
-    // This is queued after the heartbeat, so that has renewed the lease.
+    // This call is queued after the heartbeat, so the heartbeat has already renewed the lease.
     let vote = shared
         .raft
         .with_raft_state(|state| *state.vote_ref())

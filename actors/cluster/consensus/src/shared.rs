@@ -25,7 +25,7 @@ use crate::{
 /// How long writes and reads wait for an election, and how far a node may be behind while it takes sessions.
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
 
-/// How often conditions are tested that change with time alone.
+/// The polling interval for conditions that change with time alone.
 pub(crate) const TICK: Duration = Duration::from_millis(50);
 
 /// The settings of Raft.
@@ -33,9 +33,10 @@ pub(crate) const TICK: Duration = Duration::from_millis(50);
 pub struct RaftSettings {
     /// How often the leader contacts idle followers.
     pub heartbeat: Duration,
-    /// The shortest election timeout; the longest is a third more. It begins when the lease has ended, which is as long as that.
+    /// The shortest election timeout; the longest is a third more. The timeout begins when the leader's lease has ended. The lease
+    /// is as long as the longest timeout.
     pub election: Duration,
-    /// Octets of the log that are kept for absent nodes.
+    /// Bytes of the log that are kept for absent nodes.
     pub log_retention: u64,
     /// The clock, for commands of other nodes.
     pub now: Arc<dyn Fn() -> Timestamp + Send + Sync>,
@@ -69,7 +70,7 @@ pub struct RaftStatus {
 /// Why a node cannot continue.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum RaftFailure {
-    /// Its store must be rebuilt from that of another node.
+    /// The node's store must be rebuilt from that of another node.
     #[error("{0}")]
     NeedsSnapshot(String),
     /// The process must end.
@@ -108,11 +109,11 @@ pub(crate) struct Shared {
     pub(crate) inbox: Mutex<VecDeque<Submitted>>,
     pub(crate) inbox_filled: Notify,
     pub(crate) contact: Mutex<Option<Contact>>,
-    /// When there was a leader last, or this node started.
+    /// When this node last had a leader, or else when it started.
     pub(crate) led_at: Mutex<Instant>,
     /// The store has everything that was committed at this time.
     pub(crate) current_at: Mutex<Option<Instant>>,
-    /// Since when the committer evaluates a group, if it does.
+    /// When the committer began to evaluate the current group; `None` while it evaluates none.
     pub(crate) evaluating_since: Mutex<Option<Instant>>,
     /// The last handover that this node has begun.
     pub(crate) handover: Mutex<Option<Handover>>,
@@ -144,7 +145,7 @@ impl Shared {
         leader.filter(|leader| leader.term >= term)
     }
 
-    /// The vote for this node, if it leads and a majority has confirmed that so recently.
+    /// The vote for this node, if it leads and a majority has confirmed its leadership within `limit`.
     fn confirmed_within(&self, limit: Duration) -> Option<Ballot> {
         self.metrics(|it| {
             let is_confirmed = it.last_quorum_acked.is_some_and(|at| at.elapsed() < limit)
@@ -153,7 +154,7 @@ impl Shared {
         })
     }
 
-    /// A quarter of the lease is the margin for clocks that run at different rates.
+    /// Whether this node holds the leader's lease. A quarter of the lease is the margin for clocks that run at different rates.
     pub(crate) fn has_lease(&self) -> bool {
         let vote = self.confirmed_within(self.settings.election);
         let handed_over = self.handover.lock().map(|it| it.term);
@@ -185,7 +186,7 @@ impl Shared {
     pub(crate) fn status(&self) -> RaftStatus {
         let (leader, last) = (self.leader(), self.local.last());
         let told = self.contact.lock().map_or(0, |contact| contact.committed);
-        // A leader whose reads hang commits nothing, so it never falls behind.
+        // A leader whose reads hang commits nothing, so it never appears to fall behind. Detect that stall separately.
         let is_stalled = self
             .evaluating_since
             .lock()
@@ -240,7 +241,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Only the first failure counts.
+    /// Reports that this node cannot continue. Only the first failure is kept.
     pub(crate) fn fail(&self, failure: RaftFailure) {
         self.failure.send_modify(|first| _ = first.get_or_insert(failure));
     }

@@ -47,10 +47,10 @@ impl Record for StorePosition {
     const NAME: &'static str = "position in the log";
 }
 
-/// What the store has, for those who wait for it.
+/// What the store has applied of the log. Tasks watch this value to wait for entries.
 pub(crate) struct Applied {
     pub(crate) position: StorePosition,
-    /// Octets of the entries since the start.
+    /// The bytes of entries that were applied since the process started.
     pub(crate) octets: u64,
     /// The last batch of this process that was committed.
     pub(crate) answers: Option<(u64, TaskAnswers)>,
@@ -66,7 +66,7 @@ pub(crate) struct ReplicatedStore {
     pub(crate) applied: watch::Sender<Applied>,
     /// Up to where the log is about to be purged.
     pub(crate) purging: Mutex<Option<LogPosition>>,
-    /// Who waits for a view at a mark.
+    /// The callers that wait for a view of the store at a mark, by the mark's id.
     pub(crate) marks: Mutex<BTreeMap<u64, oneshot::Sender<View>>>,
     /// The last entry that was applied before the start.
     replay_until: LogPosition,
@@ -98,7 +98,7 @@ impl StorePosition {
         Ok((key, Some(record::encode(self).map_err(io::Error::other)?)))
     }
 
-    /// The records of a store that starts here.
+    /// The position records for a store that starts at this position.
     fn start(&self) -> io::Result<Vec<Write>> {
         Ok(vec![self.write(applied_key())?, self.write(checkpoint_key())?])
     }
@@ -107,7 +107,7 @@ impl StorePosition {
         StoredMembership::new(Some(log_id(self.members_since)), self.members.clone().into())
     }
 
-    /// openraft's snapshots have no data here: a node fetches the store by itself.
+    /// Describes a snapshot to openraft. Snapshots have no data here: a node fetches the store by itself.
     fn snapshot(&self, last: LogPosition) -> SnapshotOf<Types, ()> {
         let meta = SnapshotMeta {
             last_log_id: Some(log_id(last)),
@@ -208,7 +208,7 @@ impl ReplicatedStore {
         Ok(position)
     }
 
-    /// Returns the last entry that the store has afterwards.
+    /// Applies all entries of the log, committed or not. Returns the last entry that the store has afterwards.
     fn apply_whole_log(&self) -> io::Result<LogPosition> {
         let (log, known) = (&self.storage.log, self.replay_until);
         let logged = log.read(known.index..known.index + 1, READ_OCTETS)?;
@@ -226,7 +226,7 @@ impl ReplicatedStore {
         Ok(self.last())
     }
 
-    /// Blocks.
+    /// Writes one committed entry to the store. Blocks.
     fn apply(&self, entry: EntryOf<Types>) -> io::Result<()> {
         let writer = &mut *self.writer.lock();
         let last = position(entry.log_id);

@@ -1,4 +1,4 @@
-//! The side at home: what the server knows about its edges, and the way out through them.
+//! The mail server's side of the edges ("home"): their state, and outgoing connections through them.
 
 pub(crate) mod keeper;
 pub(crate) mod listeners;
@@ -29,7 +29,7 @@ use crate::{
     wire::{self, Answer, Request, plain, within},
 };
 
-/// A little more than the edge itself waits for a mail server.
+/// The timeout for connecting to a mail server through an edge. It is a little longer than the edge's own timeout.
 const CONNECT_TIME: Duration = Duration::from_secs(25);
 
 /// The edges of a running server. Clones share them.
@@ -44,7 +44,7 @@ pub struct Edges {
 struct Shared {
     peers: watch::Sender<BTreeMap<IpAddr, Arc<Peer>>>,
     reading: Mutex<Reading>,
-    /// By the name of the listener, to which they belong.
+    /// The entrances through which an edge's clients reach each listener, by listener name. The listeners own them.
     entrances: Mutex<BTreeMap<String, Weak<Entrance>>>,
     connected: watch::Sender<()>,
     /// Held while an edge is added or removed.
@@ -54,7 +54,7 @@ struct Shared {
 /// Whether the records of the edges have been read.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Reading {
-    /// It stays so in a cluster, which has no edges.
+    /// No attempt has been made to read the records. This state is permanent in a cluster, which has no edges.
     #[default]
     NotTried,
     Failed,
@@ -62,13 +62,14 @@ enum Reading {
 }
 
 impl Edges {
-    /// Tells where the clients of a listener go, for as long as the caller keeps the entrance.
+    /// Registers the entrance through which clients of edges reach a listener. It stays registered while the caller keeps it.
     pub fn set_entrance(&self, listener: &str, entrance: &Arc<Entrance>) {
         let mut entrances = self.shared.entrances.lock();
         entrances.insert(listener.to_owned(), Arc::downgrade(entrance));
     }
 
-    /// Changes whenever waiting mail may have a way out, as when a link has come up. One that is up already counts.
+    /// A channel that signals whenever waiting mail may have a new route, as when a link to an edge has come up. A link that is
+    /// already up counts, too.
     #[must_use]
     pub fn follow_links(&self) -> watch::Receiver<()> {
         let mut links = self.shared.connected.subscribe();
@@ -78,7 +79,7 @@ impl Edges {
         links
     }
 
-    /// Each edge that has joined, with a way out that leads through no other. A spare edge is never tried otherwise.
+    /// Each edge that has joined, with a handle that dials only through that edge. Otherwise a spare edge is never tried.
     #[must_use]
     pub fn one_by_one(&self) -> Vec<(IpAddr, Self)> {
         let mut ways = Vec::new();
@@ -96,7 +97,7 @@ impl Edges {
     /// `sources` names an address of this machine.
     ///
     /// # Errors
-    /// Why the server was not reached. No edge may be connected.
+    /// Fails if the mail server cannot be reached, or if an edge is needed and none is connected.
     pub async fn dial(&self, to: SocketAddr, sources: &[IpAddr]) -> io::Result<Socket> {
         if to.port() != SMTP_PORT || !net::is_public(to.ip()) || !sources.is_empty() {
             return net::dial(to, sources).await;
@@ -111,7 +112,7 @@ impl Edges {
         }
         peers.retain(|peer| self.only.is_none_or(|only| only == peer.name()));
 
-        // Always in the same order, because servers that greylist want each attempt from the same address.
+        // Edges are always tried in the same order, because servers that greylist want each attempt from the same address.
         let mut failures = Vec::new();
         let mut passed_over = Vec::<Arc<Peer>>::new();
         for peer in peers {
@@ -123,7 +124,7 @@ impl Edges {
             match within(CONNECT_TIME, connect_through(&opener, to)).await {
                 Ok(socket) => {
                     peer.state.lock().cannot_reach = None;
-                    // Not every edge has IPv6.
+                    // Blame the skipped edges only for IPv4 destinations, because not every edge has IPv6.
                     for other in passed_over.iter().filter(|_| to.is_ipv4()) {
                         other.state.lock().cannot_reach = Some(to.ip());
                     }
@@ -139,7 +140,7 @@ impl Edges {
         Err(io::Error::other(failures.join("; ")))
     }
 
-    /// In the order of their addresses.
+    /// All edges, in the order of their addresses.
     fn peers(&self) -> Vec<Arc<Peer>> {
         self.shared.peers.borrow().values().cloned().collect()
     }

@@ -1,6 +1,6 @@
 //! Many streams on one connection, by [yamux](https://github.com/hashicorp/yamux/blob/master/spec.md).
 //!
-//! A slow reader stops only its own stream, because each has its own window. A fast one cannot fill the queues of the network:
+//! A slow reader stops only its own stream, because each has its own window. A fast stream cannot fill the queues of the network:
 //! its window does not grow, and the streams take turns.
 
 use std::{
@@ -22,19 +22,20 @@ use yamux::{Config, Connection, DEFAULT_CREDIT, Mode};
 
 use crate::wire::{closed, within};
 
-/// Connections of clients on one edge.
+/// The most client connections on one edge.
 pub(crate) const MAX_CLIENTS: usize = 8192;
 
-/// Connections from one edge to other mail servers.
+/// The most connections from one edge to other mail servers.
 pub(crate) const MAX_OUTGOING: usize = 1024;
 
-/// Beyond this yamux ends the link. So both sides close the streams above their limits, and this leaves room for those.
+/// The most streams on a link. Beyond this, yamux ends the link. Both sides close streams above their own limits, and this number
+/// leaves room for those streams.
 const MAX_STREAMS: usize = 2 * MAX_OUTGOING + MAX_CLIENTS;
 
-/// A link on which nothing has arrived for so long is dead: a NAT that has forgotten it tells nobody.
+/// A link on which nothing has arrived for this long counts as dead, because a NAT drops a connection silently.
 const SILENCE_LIMIT: Duration = Duration::from_secs(15);
 
-/// The size of each buffer before the socket. What is in them is sent before the next command of any session.
+/// The size of each buffer in front of the socket. It is small, because buffered bytes delay the next command of every session.
 const BUFFER_BYTES: usize = 32 << 10;
 
 /// The bytes of one connection.
@@ -54,7 +55,8 @@ impl Opener {
     }
 }
 
-/// Nothing moves on its streams unless it [runs](Self::run). They end when it is dropped.
+/// A multiplexed connection between home and an edge. Its streams move data only while it [runs](Self::run), and end when it is
+/// dropped.
 pub(crate) struct Link {
     mode: Mode,
     requests: mpsc::UnboundedReceiver<oneshot::Sender<Stream>>,
@@ -65,7 +67,7 @@ pub(crate) struct Link {
 /// Sets the options of the link's socket.
 pub(crate) fn prepare(socket: &TcpStream) -> io::Result<()> {
     socket.set_nodelay(true)?;
-    // Otherwise megabytes of downloads wait in the kernel, where no other stream can pass them.
+    // Limit unsent data in the kernel. Otherwise megabytes of a download queue up there, and no other stream can overtake them.
     SockRef::from(socket).set_tcp_notsent_lowat(BUFFER_BYTES as u32)
 }
 

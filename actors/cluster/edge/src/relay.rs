@@ -18,14 +18,14 @@ use tokio::{
 
 use crate::wire::within;
 
-/// How long a side may take no bytes, and how long a server may go on after its client has finished.
+/// How long a side may block writes by not reading, and how long a server may go on after its client has finished.
 const PATIENCE: Duration = Duration::from_secs(300);
 
 /// How long a client is still read after the server has finished. Closing a socket with unread input would destroy the last reply.
 const LINGER: Duration = Duration::from_secs(2);
 
 thread_local! {
-    /// All connections of a thread share it, so that idle ones have no buffer.
+    /// The read buffer, which all connections of a thread share, so that idle connections need none.
     static READ_BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; 16 << 10]);
 }
 
@@ -37,8 +37,8 @@ enum End {
     ReceiverBroken,
 }
 
-/// Starts the task of one connection. Its panic is reported, and closes only that connection: strangers choose its bytes, and
-/// must not be able to crash the actor that has all other connections.
+/// Starts the task of one connection. A panic in the task is reported, and closes only that connection: untrusted clients must not
+/// be able to crash the actor that has all other connections.
 pub(crate) fn spawn_connection(
     tasks: &mut Tasks,
     name: &'static str,
@@ -53,7 +53,7 @@ pub(crate) fn spawn_connection(
     })
 }
 
-/// Returns when the connection has ended.
+/// Relays bytes in both directions until the connection has ended.
 pub(crate) async fn relay(client: impl AsyncRead + AsyncWrite, server: impl AsyncRead + AsyncWrite) {
     let (from_client, to_client) = split(client);
     let (from_server, to_server) = split(server);
@@ -62,7 +62,7 @@ pub(crate) async fn relay(client: impl AsyncRead + AsyncWrite, server: impl Asyn
 
     tokio::select! {
         end = &mut requests => {
-            // A server that reads no more may have said why.
+            // A server that has stopped reading may still have sent a reply that says why, so wait for its replies.
             if !matches!(end, End::SenderBroken) {
                 drop(timeout(PATIENCE, replies).await);
             }
@@ -92,7 +92,7 @@ async fn forward(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unp
     }
 }
 
-/// What has arrived; nothing at the end of the input.
+/// Reads the bytes that have arrived. The result is empty at the end of the input.
 async fn read(from: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
     poll_fn(|context| {
         READ_BUFFER.with_borrow_mut(|buffer| {

@@ -39,7 +39,7 @@ use crate::tls;
 const MAX_RESTARTS: u32 = 5;
 const RESTART_PERIOD: Duration = Duration::from_secs(30);
 
-/// The actors do not wait for their connections, so only a stuck one needs this long to stop.
+/// The timeout for stopping the edge. The actors do not wait for their connections, so only a stuck actor needs this long.
 const STOP_LIMIT: Duration = Duration::from_secs(5);
 
 /// What the edge knows about its link.
@@ -48,13 +48,13 @@ const STOP_LIMIT: Duration = Duration::from_secs(5);
 pub enum LinkState {
     /// Home has not connected, or the link was lost.
     Waiting,
-    /// Home does not take this machine for its edge, for this reason.
+    /// Home does not accept this machine as its edge, for the given reason.
     Refused(String),
     /// The link works.
     Connected {
         /// The host name of home.
         home: String,
-        /// Those that are open.
+        /// The ports that are open.
         ports: Vec<u16>,
         /// For each other port, why it is not open.
         errors: Vec<String>,
@@ -78,7 +78,7 @@ struct Shared {
     tls: TlsAcceptor,
     link_port: Sockets,
     ports: Ports,
-    /// It is sent at each heartbeat, changed or not.
+    /// The state of the link. It is published at each heartbeat, changed or not.
     state: watch::Sender<LinkState>,
     /// The two ends of the channel by which the acceptor passes connections from home to the actor of the link.
     proven: mpsc::Sender<FromHome>,
@@ -109,7 +109,7 @@ impl EdgeServer {
         })
     }
 
-    /// The state of the link, from now on.
+    /// Subscribes to the state of the link.
     #[must_use]
     pub fn follow(&self) -> watch::Receiver<LinkState> {
         self.shared.state.subscribe()

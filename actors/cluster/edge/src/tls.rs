@@ -16,7 +16,7 @@ use store::record::edge::LinkKey;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client};
 
-/// A change of the messages that an older program cannot ignore needs a further name.
+/// The ALPN name of the link's protocol. A change of the messages that an older program cannot ignore needs a new name.
 const PROTOCOL: &[u8] = b"angarium-edge/1";
 
 /// The name in all certificates. It is never looked up (RFC 6761 §6.4).
@@ -40,13 +40,13 @@ pub(crate) fn fingerprint(key: &LinkKey) -> io::Result<Fingerprint> {
     Ok(blake3::hash(&certificate(key)?).into())
 }
 
-/// That of the other side.
+/// The fingerprint of the other side's certificate.
 pub(crate) fn peer_fingerprint<D>(tls: &ConnectionCommon<D>) -> Option<Fingerprint> {
     Some(blake3::hash(tls.peer_certificates()?.first()?).into())
 }
 
-/// Shows that the edge has the secret of a token. It holds only for this connection, so whoever is in between cannot pass it on.
-/// RFC 8446 §7.5
+/// Computes the proof that the edge has the secret of a token. The proof is bound to this TLS connection, so a man in the middle
+/// cannot reuse it. RFC 8446 §7.5
 pub(crate) fn proof<D>(tls: &ConnectionCommon<D>, secret: &Secret) -> io::Result<blake3::Hash> {
     let key = tls
         .export_keying_material([0; 32], b"EXPERIMENTAL angarium edge join", None)

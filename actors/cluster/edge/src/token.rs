@@ -14,21 +14,21 @@ const CHECKSUM_BYTES: usize = 4;
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EdgeToken {
     pub(crate) address: SocketAddr,
-    /// By this the edge recognises home.
+    /// The fingerprint of home's certificate, by which the edge recognises home.
     pub(crate) home: Fingerprint,
-    /// By this home recognises the edge, until it knows its certificate.
+    /// The secret by which home recognises the edge, until home knows the edge's certificate.
     pub(crate) secret: Secret,
     pub(crate) expires: Timestamp,
 }
 
 impl EdgeToken {
-    /// Where home connects to.
+    /// The address of the edge, to which home connects.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// When home stops accepting it.
+    /// When home stops accepting the token.
     #[must_use]
     pub const fn expires(&self) -> Timestamp {
         self.expires
@@ -51,7 +51,7 @@ impl fmt::Display for EdgeToken {
 impl FromStr for EdgeToken {
     type Err = &'static str;
 
-    /// Terminals and mail programs break long words, so blanks are ignored.
+    /// Parses a token. Terminals and mail programs break long words, so blanks are ignored.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const INVALID: &str = "this is not a whole token from `edge add`: copy it again";
 

@@ -28,19 +28,19 @@ const MAX_TEXT: usize = 255;
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Greeting {
     Hello {
-        /// From an edge that still has its token.
+        /// The proof of the token's secret. Only an edge that has not finished joining sends it.
         proof: Option<[u8; 32]>,
-        /// The source addresses of its outgoing mail.
+        /// The source addresses of the edge's outgoing mail.
         addresses: Vec<IpAddr>,
     },
     /// Another process with the key of home has a link that works.
     Occupied,
 }
 
-/// Yes, or why not.
+/// The answer to a request: success, or the reason for the refusal.
 pub(crate) type Answer = Result<(), String>;
 
-/// Somebody has connected to the edge.
+/// Announces to home that a client has connected to the edge.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Client {
     pub(crate) listener: String,
@@ -50,11 +50,12 @@ pub(crate) struct Client {
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
     Heartbeats,
-    /// To a mail server.
+    /// Asks the edge to connect to a mail server.
     Connect(SocketAddr),
 }
 
-/// Each one names all ports, so a reload needs no message of its own, and a port that was in use is tried again.
+/// A heartbeat from home. Each heartbeat names all ports, so a reload needs no message of its own, and a port that was in use is
+/// tried again.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Heartbeat {
     pub(crate) hostname: String,
@@ -65,18 +66,18 @@ pub(crate) struct Heartbeat {
 /// How many connections home allows an address.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct AddressLimit {
-    /// 0 is no limit.
+    /// The most connections of one address; 0 means no limit.
     pub(crate) connections: usize,
     #[serde(default)]
     pub(crate) network: NetworkLimit,
-    /// The networks without either limit.
+    /// The networks that are exempt from the limits for addresses and for networks.
     pub(crate) exempt: Vec<String>,
 }
 
-/// How many connections home allows a network, and the prefix lengths of one.
+/// How many connections home allows a network, and the prefix lengths that define a network.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct NetworkLimit {
-    /// 0 is no limit.
+    /// The most connections of one network; 0 means no limit.
     pub(crate) connections: usize,
     pub(crate) ipv4_prefix: u32,
     pub(crate) ipv6_prefix: u32,
@@ -93,9 +94,9 @@ pub(crate) struct Report {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Port {
     pub(crate) listener: String,
-    /// With 0 the edge chooses.
+    /// The port number. With 0, the edge chooses.
     pub(crate) number: u16,
-    /// Whether its clients are mail servers, which understand a 421 in clear text.
+    /// Whether the port's clients are mail servers, which understand a 421 in clear text.
     pub(crate) is_for_servers: bool,
 }
 
@@ -103,7 +104,7 @@ pub(crate) struct Port {
 pub(crate) struct PortReport {
     pub(crate) listener: String,
     pub(crate) number: u16,
-    /// Why it is not open.
+    /// Why the port is not open; `None` if it is open.
     pub(crate) error: Option<String>,
 }
 
@@ -114,7 +115,7 @@ pub(crate) async fn send(to: &mut (impl AsyncWrite + Unpin), message: &impl Seri
     to.flush().await
 }
 
-/// Reads no byte beyond the message.
+/// Reads one message, and no byte beyond it.
 pub(crate) async fn receive<M: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin)) -> io::Result<M> {
     let read = async {
         let mut json = vec![0; from.read_u16().await?.into()];
@@ -126,7 +127,7 @@ pub(crate) async fn receive<M: DeserializeOwned>(from: &mut (impl AsyncRead + Un
         _ => error,
     })?;
 
-    // The error would quote the other side.
+    // Serde's error is dropped, because it would quote untrusted input from the other side.
     serde_json::from_slice(&json).map_err(|_| {
         io::Error::new(
             io::ErrorKind::InvalidData,
@@ -139,7 +140,7 @@ pub(crate) fn closed() -> io::Error {
     io::Error::new(io::ErrorKind::UnexpectedEof, "the link was closed")
 }
 
-/// Fails if an exchange takes longer.
+/// Awaits an exchange, and fails if it takes longer than `limit`.
 pub(crate) async fn within<T>(
     limit: Duration,
     exchange: impl Future<Output = io::Result<T>>,

@@ -23,10 +23,10 @@ pub(crate) struct ReplicaScan {
 pub(crate) enum ScanOutcome {
     #[default]
     Running,
-    /// BLAKE3 of all keys and values, whose checksums are right.
+    /// The BLAKE3 hash of all keys and values. All of their checksums were valid.
     Hash(String),
     Damaged(String),
-    /// The scan says nothing about the store.
+    /// The scan has failed for a reason that says nothing about the store's content.
     Failed(String),
 }
 
@@ -47,7 +47,7 @@ pub(crate) enum ReplicaVerdict {
     /// Another node has other records, and no majority has these.
     Differs,
     Damaged,
-    /// It has no result, or too few others have one.
+    /// The node has no result, or too few other nodes have a result.
     Unconfirmed,
 }
 

@@ -22,7 +22,7 @@ use store::{
 
 const IDENTITY: &str = "identity";
 const MAX_IDENTITY_OCTETS: u64 = 64 << 10;
-/// Precedes the private key of the node, if that is sealed.
+/// The prefix that marks the node's private key as encrypted.
 const SEALED: &str = "sealed:";
 
 /// What a node needs to reach the others.
@@ -30,7 +30,7 @@ const SEALED: &str = "sealed:";
 pub(crate) struct IdentityFile {
     pub(crate) identity: NodeIdentity,
     pub(crate) address: SocketAddr,
-    /// The nodes from which it can copy the store.
+    /// The other nodes, from which this node can copy the store.
     pub(crate) others: BTreeMap<NodeId, SocketAddr>,
 }
 
@@ -67,7 +67,7 @@ impl IdentityFile {
     }
 }
 
-/// An empty file that tells the next start what to do. It is deleted when that is done.
+/// An empty file that tells the next start what to do. The file is deleted when the step is done.
 #[derive(Clone, Copy)]
 pub(crate) enum Marker {
     /// Begin the log of a new cluster.
@@ -80,7 +80,8 @@ pub(crate) enum Marker {
     Recover,
     /// Refuse to start: the node is not a member any more.
     Removed,
-    /// It stays: the log and the identity have nothing from before encryption. `encryption status` looks for it.
+    /// A permanent marker: the log and the identity contain nothing from before encryption was turned on. `encryption status` looks
+    /// for it.
     Encrypted,
 }
 
@@ -97,7 +98,7 @@ impl Marker {
     }
 }
 
-/// The folder. All methods block.
+/// The folder `cluster` of a data directory. All methods block.
 #[derive(Clone)]
 pub(crate) struct ClusterDir(PathBuf);
 
@@ -128,7 +129,7 @@ impl ClusterDir {
         fs::remove_dir_all(old)
     }
 
-    /// A free name beside the folder.
+    /// A temporary path beside the folder. Anything left there is removed first.
     fn temporary(&self) -> io::Result<PathBuf> {
         let path = self.0.with_extension("tmp");
         match fs::remove_dir_all(&path) {

@@ -1,5 +1,5 @@
-//! Tokens, and both sides of a join. A token has the fingerprint of the cluster's authority, by which the new node
-//! recognises the cluster, and a secret, by which the cluster admits the node. The node's key never leaves it.
+//! Tokens, and both sides of a join. A token has the fingerprint of the cluster's authority, by which the new node recognises the
+//! cluster, and a secret, by which the cluster admits the node. The node's key never leaves the node.
 
 use std::{collections::BTreeMap, fmt, net::SocketAddr, time::Duration};
 
@@ -19,7 +19,7 @@ use crate::{
     roster::{self, FORMAT_LEVEL},
 };
 
-/// Tokens that are valid at the same time. A further one replaces the oldest.
+/// The most join tokens that are valid at the same time. A further token replaces the oldest.
 const MAX_TOKENS: usize = 16;
 /// The time limit of a request to join.
 const JOIN_LIMIT: Duration = Duration::from_secs(30);
@@ -66,7 +66,7 @@ impl fmt::Display for JoinToken {
 }
 
 impl Word for JoinToken {
-    // This format keeps it out of the audit log.
+    // This format keeps the token out of the audit log.
     const FORMAT: &'static str = TEXT;
 
     fn parse(word: &str) -> Result<Self, String> {

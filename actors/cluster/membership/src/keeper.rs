@@ -30,11 +30,11 @@ pub(crate) struct Keeper;
 
 pub(crate) struct State {
     cluster: ClusterNode,
-    /// As it is on disk.
+    /// The node's identity, as it is saved on disk.
     file: IdentityFile,
     /// How many nodes had been removed at the last clean-up.
     cleaned: Option<usize>,
-    /// Whether it has seen or set [`Marker::Encrypted`].
+    /// Whether this actor has seen or set [`Marker::Encrypted`].
     is_encrypted: bool,
     failure: Option<(Instant, String)>,
     timer: Timer,
@@ -97,8 +97,8 @@ impl Actor for Keeper {
 }
 
 impl State {
-    /// Every node has the key of the authority in its store, so it renews its certificate without a leader, and even after
-    /// that has expired.
+    /// Renews the node's certificate when it is due, and updates its identity file. Every node has the key of the cluster's CA in
+    /// its store, so it can renew without a leader, and even after the certificate has expired.
     async fn update_identity(&mut self) -> Result<(), Problem> {
         let (cluster, now) = (&self.cluster, self.cluster.node.clock.timestamp());
         let (is_due, others) = (self.file.identity.needs_renewal(now)?, cluster.peers.addresses());
@@ -117,7 +117,7 @@ impl State {
             tracing::info!(target: LOG, "certificate of this node renewed");
         }
         if let Some(sealer) = sealer {
-            // The next start opens the key with that file.
+            // Save the store's key file first: the next start needs it to decrypt the node's key.
             cluster.node.try_read(Store::save_key_file).await?;
             file.seal(sealer);
         }
@@ -130,7 +130,7 @@ impl State {
         Ok(())
     }
 
-    /// Removes the entries from before encryption was turned on, once.
+    /// Removes the log entries from before encryption was turned on, once.
     async fn wipe_log(&mut self) -> Result<(), Problem> {
         let node = &self.cluster.node;
         if self.is_encrypted
@@ -148,7 +148,8 @@ impl State {
         Ok(())
     }
 
-    /// Does what a node alone does at its start, as soon as there is a leader, and again when a node was removed.
+    /// Cleans up after earlier processes, as a single server does at its start. Runs as soon as there is a leader, and again when a
+    /// node was removed.
     async fn clean_up(&mut self) -> Result<(), Problem> {
         let (node, roster, first) = (self.cluster.node(), self.cluster.roster(), self.cluster.first_id);
         let removed = usize::from(roster.last_number).saturating_sub(roster.members.len());
@@ -193,7 +194,7 @@ async fn take(cluster: &ClusterNode, step: Step) -> Result<(), Problem> {
             if survey.raft.learners.contains(&node) {
                 consensus.remove_learner(node).await?;
             }
-            // This revokes its certificate.
+            // Removing the member from the roster revokes its certificate.
             let removal = cluster.update(|roster| {
                 roster
                     .members

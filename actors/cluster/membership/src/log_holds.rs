@@ -1,7 +1,7 @@
 //! Decides how much log is kept for nodes that copy the store. Nothing here does I/O.
 //!
-//! A copy is useless without all entries after it. So its source holds them until the receiver has caught up, and names
-//! the oldest in its reports. The other nodes hold them too, because any of them may lead by then.
+//! A copy of the store is useless without all log entries after it. So the copy's source keeps these entries until the receiver has
+//! caught up, and names the oldest in its reports. The other nodes hold them too, because any of them may lead by then.
 
 use std::{collections::BTreeMap, sync::Weak, time::Duration};
 
@@ -17,17 +17,17 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(crate) struct LogHolds {
-    /// For the receivers of this node's store.
+    /// The holds for nodes that copy this node's store.
     own: BTreeMap<NodeId, Hold>,
-    /// What other sources have reported.
+    /// The holds that other sources of copies have reported.
     reported: BTreeMap<NodeId, Hold>,
 }
 
 struct Hold {
-    /// The last entry that is not needed.
+    /// The log entries after this index must be kept.
     after: u64,
     until: Instant,
-    /// While this exists, the hold does not expire.
+    /// A token of the running transfer. While the transfer exists, the hold does not expire.
     transfer: Weak<()>,
 }
 
@@ -52,7 +52,7 @@ impl LogHolds {
         self.reported.extend(holds);
     }
 
-    /// Holds the entries after a copy for as long as `transfer` exists, so one that fails leaves nothing behind.
+    /// Holds the entries after a copy for as long as `transfer` exists, so a failed transfer leaves no hold behind.
     pub(crate) fn begin_copy(&mut self, receiver: NodeId, after: u64, transfer: Weak<()>, now: Instant) {
         let hold = Hold {
             after,
@@ -62,7 +62,7 @@ impl LogHolds {
         self.own.insert(receiver, hold);
     }
 
-    /// The receiver has the whole copy.
+    /// Notes that the receiver has the whole copy, and gives it time to start.
     pub(crate) fn end_copy(&mut self, receiver: NodeId, now: Instant) {
         if let Some(hold) = self.own.get_mut(&receiver) {
             hold.until = now + START_LIMIT;
@@ -77,7 +77,7 @@ impl LogHolds {
             None => self.reported.remove(&node),
         };
 
-        // Any other report is from before the copy.
+        // A report counts only if the receiver has started from the copy. Any other report is from before the copy.
         let has_started = |hold: &Hold| !hold.is_sending() && report.applied >= hold.after;
         if !self.own.get(&node).is_some_and(has_started) {
             return;
@@ -94,7 +94,8 @@ impl LogHolds {
         self.reported.retain(|_, hold| now < hold.until);
     }
 
-    /// What this node reports. It leaves out the holds of others, or two nodes would renew them for each other for ever.
+    /// The oldest of this node's own holds, which it reports. The holds of others are left out, or two nodes would renew them for
+    /// each other for ever.
     pub(crate) fn oldest_own(&self) -> Option<u64> {
         self.own.values().map(|hold| hold.after).min()
     }

@@ -1,5 +1,5 @@
-//! This node as a member of its cluster. The handle belongs to the process, like the store, so a crash of an actor never
-//! costs a vote.
+//! This node as a member of its cluster. The handle belongs to the process, like the store, so the crash of an actor never takes a
+//! voter out of the cluster.
 
 use std::{
     io,
@@ -44,7 +44,7 @@ pub(crate) const HANDOVER_SERVICE: &str = "handover";
 pub(crate) const HANDOVER_LIMIT: Duration = Duration::from_secs(20);
 /// How long a handover waits for the commands that were proposed before it.
 const BARRIER_LIMIT: Duration = Duration::from_secs(1);
-/// How often a condition is tested while something waits for it.
+/// The polling interval while waiting for a condition.
 const POLL: Duration = Duration::from_millis(20);
 
 /// This node in its cluster. Copies share everything.
@@ -53,7 +53,7 @@ pub struct ClusterNode(pub(crate) Arc<MemberParts>);
 
 /// What a [`ClusterNode`] consists of.
 pub struct MemberParts {
-    /// Its `cluster` is not set, which would be a cycle of references.
+    /// The shared parts of the process. The field `cluster` is not set, because that would be a reference cycle.
     pub(crate) node: Node,
     pub(crate) number: NodeId,
     pub(crate) consensus: Consensus,
@@ -70,7 +70,7 @@ pub struct MemberParts {
 pub(crate) struct Changing {
     state: watch::Sender<NodeState>,
     roster: ArcSwap<Roster>,
-    /// Held while the roster is read, so that an older one never replaces a newer one.
+    /// Held while the roster is read, so that an older roster never replaces a newer one.
     reading: Mutex<()>,
     /// Held during a handover.
     handover: tokio::sync::Mutex<()>,
@@ -106,12 +106,12 @@ impl ClusterNode {
     /// Reads the roster from the local store, and passes a change on to the connections.
     pub(crate) async fn refresh(&self) -> Result<(), Problem> {
         let this = self.clone();
-        // Not on the pool for reads, where sessions could delay it.
+        // Read outside the pool for reads, where sessions could cause a delay.
         let read = supervision::blocking(move || {
             let _reading = this.changing.reading.lock();
             let roster = match roster::find(&this.node.store) {
                 Ok(Some(roster)) => roster,
-                // This may pass, as a lack of file descriptors does.
+                // A store error may be temporary, such as a lack of file descriptors.
                 Err(ReadError::Store(why)) => return Err(why.into()),
                 Ok(None) | Err(ReadError::Damaged(_)) => {
                     let why = "the record of the members is damaged";
@@ -131,7 +131,7 @@ impl ClusterNode {
         read.await
     }
 
-    /// Reads the newest roster of the cluster.
+    /// Catches up with the leader, and reads the newest roster. Fails if there is no leader.
     pub(crate) async fn require_leader(&self) -> Result<(), Problem> {
         self.node().catch_up().await?;
         self.refresh().await
@@ -237,8 +237,8 @@ impl ClusterNode {
             }
             self.publish();
             self.node.finish_sending().await;
-            // The work's last commands come before this entry, and a voter that has just failed does not get it.
-            // A leader that cannot apply it must hand over all the more.
+            // The barrier entry follows the last commands of the leader's work, and a voter that has just failed does not get it. A
+            // timeout is ignored: a leader that cannot apply the entry must hand over all the more.
             drop(timeout(BARRIER_LIMIT, self.node.store.barrier()).await);
             let survey = self.survey();
             let to = to.or_else(|| survey.successor());
@@ -249,7 +249,7 @@ impl ClusterNode {
         timeout(HANDOVER_LIMIT, handover).await?
     }
 
-    /// Has the process restart, and replace its store with a copy of that of another node. Blocks for one sync.
+    /// Asks the process to restart, and to replace its store with a copy from another node. Blocks for one sync.
     pub(crate) fn request_rebuild(&self, why: String) {
         self.stop.make(prepare_rebuild(&self.dir, why));
     }
@@ -278,7 +278,7 @@ impl ClusterNode {
         }
     }
 
-    /// The last step, after the actors have ended and before the store is closed.
+    /// The last step of a shutdown, after the actors have ended and before the store is closed.
     pub async fn shutdown(&self) {
         self.consensus.shutdown().await;
         self.peers.close();

@@ -16,7 +16,8 @@ use crate::{
     survey::{CLOCK_WARNING, Condition, Survey},
 };
 
-/// The log is held only while so much mail would still be accepted, because new mail matters more than a copy.
+/// Log entries are kept for a copy only while the disk has room for this many more bytes of mail, because new mail matters more
+/// than a copy.
 const HOLD_MARGIN_OCTETS: u64 = 64 << 20;
 
 pub(crate) struct Tick;
@@ -53,7 +54,7 @@ impl Actor for Monitor {
         set_metrics(&survey);
         state.hold_log(&survey);
         state.last = survey;
-        // At most 100 ms.
+        // This waits at most 100 ms.
         state.cluster.consensus.changed().await;
         state.timer = ctx.after(Duration::ZERO, Tick);
         Ok(())
@@ -97,7 +98,7 @@ fn log_changes(old: &Survey, new: &Survey) {
         Some(leader) if (before.leader, before.term) != (raft.leader, raft.term) => {
             tracing::info!(target: LOG, leader = new.name(leader), term = raft.term, "new leader");
         }
-        // In a new term an election is under way, as in every handover.
+        // Warn only if the term is unchanged. A new term means that an election is under way, as in every handover.
         None if before.leader.is_some() && before.term == raft.term => {
             tracing::warn!(target: LOG, term = raft.term, "no leader")
         }

@@ -32,9 +32,10 @@ const NIGHTLY_AT: Duration = Duration::from_hours(3);
 const DAY: Duration = Duration::from_hours(24);
 /// The least time between two comparisons that this node begins by itself.
 const MIN_INTERVAL: Duration = Duration::from_hours(1);
-/// A small store is scanned before the other nodes have reported that they take part. They get this long for it.
+/// How long to wait for the other nodes to report that they take part in a comparison. The scan of a small store ends before they
+/// do.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
-/// The description of damage travels with every heartbeat.
+/// The longest description of damage. It is short because it is sent with every heartbeat.
 const MAX_DAMAGE_CHARACTERS: usize = 300;
 
 #[derive(Serialize, Deserialize)]
@@ -56,7 +57,7 @@ pub(crate) struct State {
     cluster: ClusterNode,
     /// The running scan, which ends when this is dropped.
     scan: Tasks,
-    /// The beginning of a comparison. It is a task, because it calls this actor too.
+    /// The task that begins a comparison. It must be a task, because it also sends requests to this actor.
     beginning: Tasks,
     /// The comparison whose result was logged last.
     logged: Option<Timestamp>,
@@ -212,7 +213,8 @@ async fn answer(cluster: ClusterNode, actor: Address<Msg>, request: CompareReque
     }
 }
 
-/// Registers for the mark at once. The future scans the store there, and publishes progress and result.
+/// Registers for the comparison's mark in the log at once. The future scans the store at that mark, and publishes progress and
+/// result.
 fn scan(cluster: ClusterNode, began: Timestamp) -> impl Future<Output = ()> {
     let view = timeout(MARK_LIMIT, cluster.consensus.view_at_mark(began.as_millis()));
     let mut scan = ReplicaScan {
@@ -233,7 +235,8 @@ fn scan(cluster: ClusterNode, began: Timestamp) -> impl Future<Output = ()> {
     }
 }
 
-/// A panic fails only the scan. A restarted actor would begin a new comparison of a damaged store at once, and panic again.
+/// Hashes the store, and turns a panic into a failed scan. A restarted actor would begin a new comparison of a damaged store at
+/// once, and panic again.
 async fn hash_or_fail(
     view: View,
     scan: &mut ReplicaScan,
@@ -267,7 +270,7 @@ async fn hash(view: View, scan: &mut ReplicaScan, publish: impl Fn(&ReplicaScan)
             }
             None => return Ok(ScanOutcome::Hash(hasher.finalize().to_string())),
         };
-        // Not the names of the segments, whose size may differ between versions.
+        // The names of the segments are not hashed, because the size of segments may differ between versions.
         hasher.update(&segment.octets);
         scan.records += segment.records;
         publish(scan);

@@ -25,11 +25,11 @@ pub(crate) const STORE_FORMAT_LEVEL: u32 = 9;
 
 /// The name of the record.
 const RECORD: &str = "roster";
-/// Five voters, and learners that replace them.
+/// The most members of a cluster: five voters, and learners that replace them.
 const MAX_MEMBERS: usize = 9;
-/// As long as a host name.
+/// The longest name of a node, which is the maximum length of a host name.
 const MAX_NAME: usize = 253;
-/// Attempts of a change that conflicts with others.
+/// The most attempts to change the roster when the change conflicts with others.
 const ATTEMPTS: usize = 8;
 
 /// The roster, if the store has ever been in a cluster. Blocks.
@@ -37,7 +37,7 @@ pub(crate) fn find(store: &Store) -> Result<Option<Roster>, ReadError> {
     read::record(&store.snapshot(), &ROSTER.named(SYSTEM_TENANT, RECORD))
 }
 
-/// The roster of a member. Blocks.
+/// Reads the roster, which the store of a cluster member must have. Blocks.
 pub(crate) fn read(store: &Store) -> Result<Roster, Problem> {
     find(store)?.ok_or_else(|| Problem::failed("the store has no record of the cluster"))
 }

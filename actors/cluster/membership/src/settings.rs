@@ -1,7 +1,7 @@
 //! The settings and certificates that all nodes share.
 //!
-//! They are one record in the store. A reload on any node prepares the new configuration, saves the record and only then switches.
-//! The `follower` of each other node gives the record to its own reloader. Every reload and start calls `combine`.
+//! The shared settings are one record in the store. A reload on any node prepares the new configuration, saves the record and only
+//! then switches. The `follower` of each other node gives the record to its own reloader. Every reload and start calls `combine`.
 //!
 //! Other nodes are not asked first, because one that is down would block every reload. A start never changes the
 //! record, or a node that returns with an old file would undo changes. The record has no defaults, so two versions can
@@ -50,7 +50,7 @@ pub struct MemberSettings {
 struct State {
     /// What the sources said at the start or the latest reload.
     own: Loaded,
-    /// The record in use.
+    /// The record of shared settings that is in use.
     applied: Option<SharedSettings>,
     /// The configuration that the reloader is preparing.
     candidate: Option<Candidate>,
@@ -58,7 +58,7 @@ struct State {
 
 struct Candidate {
     own: Loaded,
-    /// What the store had when it was loaded.
+    /// The shared settings in the store when this configuration was loaded.
     stored: Option<SharedSettings>,
     shared: SharedSettings,
     combined: Loaded,

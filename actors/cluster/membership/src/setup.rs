@@ -23,7 +23,7 @@ use crate::{
     roster::{self, FORMAT_LEVEL},
 };
 
-/// An account, its address, its domain, and the name of that.
+/// The number of records for a first account: the account, its address, its domain, and the domain's name.
 const FIRST_ACCOUNT_RECORDS: usize = 4;
 
 /// Makes a node alone the only member of a new cluster, from its next start on. Returns the id of the cluster.
@@ -31,7 +31,7 @@ const FIRST_ACCOUNT_RECORDS: usize = 4;
 /// # Errors
 /// When the store or the data directory cannot be written. The node is still alone then.
 pub async fn init(context: &AdminContext, name: &str, address: SocketAddr) -> Result<String, Problem> {
-    // Members do not write at their start, because they may have no leader.
+    // Prepare the tenants now: cluster members do not write at their start, because they may have no leader.
     directory::tenants::prepare(context).await?;
     let (config, authority) = (context.config(), ClusterAuthority::generate()?);
     // A restored or recovered store has ids with the numbers of earlier members.
@@ -95,11 +95,11 @@ pub(crate) fn require_unused(store: &Store, allows_postmaster: bool) -> Result<(
 
 /// A node that was taken out of its cluster without the consent of a majority.
 pub struct Survivor {
-    /// What it was there.
+    /// The node's entry in the roster of its old cluster.
     pub member: ClusterMember,
     /// The names of the other members.
     pub others: Vec<String>,
-    /// The last log entry that it had.
+    /// The index of the last log entry that the node had.
     pub last_index: u64,
 }
 
@@ -107,7 +107,7 @@ pub struct Survivor {
 /// a restore, because clients may have seen later ones on the lost nodes. Blocks.
 ///
 /// # Errors
-/// When it is not a member, or its store or log cannot be used. It can be repeated then.
+/// Fails if the node is not a cluster member, or its store or log cannot be used. The call can then be repeated.
 pub fn detach(data: &Path, options: Options, is_dry_run: bool) -> Result<Survivor, Problem> {
     detach_with_key(data, options, is_dry_run, None)
 }
@@ -129,7 +129,7 @@ pub(crate) fn open_with_key(
 /// [`detach`] for a store that may be encrypted.
 ///
 /// # Errors
-/// As that.
+/// Fails for the same reasons as [`detach`].
 pub fn detach_with_key(
     data: &Path,
     options: Options,
@@ -163,7 +163,7 @@ pub fn detach_with_key(
     if is_dry_run {
         return Ok(survivor);
     }
-    // From here on it must never meet the old members again: it would be a second leader.
+    // From here on the node must never contact the old members again, because it would be a second leader.
     dir.mark(Marker::Recover)?;
     make_sole_voter(number, &store, &log)?;
     store.close()?;

@@ -32,21 +32,21 @@ const RETRY: Duration = Duration::from_secs(2);
 const START_LIMIT: Duration = Duration::from_secs(15);
 /// How long the other side may take for one segment. The receiver may have to wait for a compaction.
 const STEP_LIMIT: Duration = Duration::from_secs(120);
-/// Snapshots that a node sends at the same time.
+/// The most snapshots that a node sends at the same time.
 const MAX_TRANSFERS: usize = 2;
-/// The limit for everything but segments.
+/// The largest frame in bytes, except for the frames of segments.
 const MAX_FRAME_OCTETS: usize = 1 << 20;
-/// Progress is logged after so many segments, about 1 GiB.
+/// Progress is logged after this many segments, about 1 GiB.
 const LOG_EVERY: u64 = 1024;
 
 /// What the receiver requires of a source, in the order in which it asks.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum SourceRequirement {
-    /// It can commit, and is not the leader, which has the most work.
+    /// The source can commit, and is not the leader, which has the most work.
     Follower,
-    /// It can commit.
+    /// The source can commit, because it is in contact with a majority.
     Quorum,
-    /// It has this entry, after which the receiver's log begins. The cluster may need the receiver to have a quorum.
+    /// The source has this entry, after which the receiver's log begins. The cluster may need the receiver to have a quorum.
     Entry(u64),
 }
 
@@ -158,7 +158,8 @@ pub(crate) async fn rebuild(data: &Path, peers: &PeerNetwork, checkpoint: Option
         blocking(move || replacement.install(|| disk::remove_dir_all(&search_index)))
     };
     if replacement.is_built() {
-        // It only serves as the old store, because the log may have been damaged since it was requested.
+        // A snapshot from an interrupted rebuild only serves as the old store, because the log may have been damaged since that
+        // snapshot was requested.
         install().await?;
     }
     let log = ClusterDir::of(data).log();
@@ -257,7 +258,7 @@ async fn fetch_from_any(
     Err(io::Error::other(why))
 }
 
-/// A panic fails only this copy, because the snapshot of the next source may not cause it.
+/// Fetches a snapshot, and turns a panic into an error, because the snapshot of the next source may not cause it.
 async fn fetch_or_fail(
     replacement: &Arc<StoreReplacement>,
     peers: &PeerNetwork,
@@ -311,7 +312,7 @@ async fn fetch(
     Ok(())
 }
 
-/// Takes a segment from the old store, or else from the source. Also returns the octets that were fetched.
+/// Takes a segment from the old store, or else from the source. Also returns the bytes that were fetched.
 async fn add_segment(
     stream: &mut PeerStream,
     mut builder: SnapshotBuilder,

@@ -42,7 +42,7 @@ pub fn is_member(data: &Path) -> bool {
 /// of another one, however long it has to wait for that.
 ///
 /// # Errors
-/// When the node must not start.
+/// Fails with the reason why the node must not start.
 pub async fn prepare_store(data: &Path, options: Options, clock: Clock) -> Result<(), StopReason> {
     prepare_store_with_key(data, options, clock, None).await
 }
@@ -62,7 +62,7 @@ pub fn check_key_for_copy(data: &Path, master_key: Option<&MasterKeySource>) -> 
 /// [`prepare_store`] for a store that may be encrypted.
 ///
 /// # Errors
-/// When the node must not start.
+/// Fails with the reason why the node must not start.
 pub async fn prepare_store_with_key(
     data: &Path,
     options: Options,
@@ -79,7 +79,7 @@ pub async fn prepare_store_with_key(
         ));
     }
     if dir.has(Marker::Join) {
-        // The server may have run on after `cluster join`.
+        // Check again that the store is unused: the server may have kept running after `cluster join`.
         block_in_place(|| require_unused(&open_with_key(data, options.clone(), master_key)?, true)).map_err(
             |why| {
                 StopReason::Failed(format!(
@@ -93,7 +93,7 @@ pub async fn prepare_store_with_key(
         dir.unmark(Marker::Join)?;
     }
     if !dir.has(Marker::Init) && !Log::exists(&dir.log())? {
-        // With a new log it would vote as if it had never voted, nor confirmed an entry.
+        // With a new log the node would vote as if it had never voted, nor confirmed an entry.
         return Err(StopReason::failed(
             "the file cluster/log/vote is missing; if it is lost, remove this node from the cluster and join it again",
         ));
@@ -197,7 +197,7 @@ pub async fn start(mut node: Node, config: &Config, stop: StopRequest) -> Result
     Ok(cluster)
 }
 
-/// A restart must not purge what the last process has held for a copy.
+/// Keeps the whole log until the other nodes have reported, so that a restart does not purge entries that were held for a copy.
 fn hold_log_until_heard(cluster: &ClusterNode, roster: &Roster) {
     let purged = cluster.log.purged().map_or(0, |position| position.index);
     cluster.consensus.hold_log_after(Some(purged));

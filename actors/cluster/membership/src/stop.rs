@@ -12,13 +12,13 @@ const ANSWER_TIME: Duration = Duration::from_secs(1);
 /// Why the server has to stop.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum StopReason {
-    /// It is to start again.
+    /// The server must restart.
     #[error("{0}")]
     Restart(String),
-    /// It is not a member any more.
+    /// The node is no longer a member of the cluster.
     #[error("this node was removed from its cluster; to use it again, begin with an empty data directory")]
     Removed,
-    /// It cannot continue.
+    /// The server cannot continue.
     #[error("{0}")]
     Failed(String),
 }
@@ -41,7 +41,7 @@ impl From<Problem> for StopReason {
     }
 }
 
-/// Passes the first request to the program. Copies share it.
+/// Passes the first request to stop on to the main program. Clones share it.
 #[derive(Clone, Default)]
 pub struct StopRequest(watch::Sender<Option<StopReason>>);
 
@@ -56,7 +56,7 @@ impl StopRequest {
         matches!(*self.0.borrow(), Some(StopReason::Removed))
     }
 
-    /// Waits for a request.
+    /// Waits until a stop is requested, and returns the reason.
     pub async fn made(&self) -> StopReason {
         let mut requests = self.0.subscribe();
         let request = requests

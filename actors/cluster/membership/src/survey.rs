@@ -17,7 +17,7 @@ use crate::comparison::{ReplicaScan, ReplicaScans};
 pub(crate) const CLOCK_WARNING: Duration = Duration::from_secs(2);
 /// A node whose clock is this far off is not ready.
 const CLOCK_LIMIT: Duration = Duration::from_secs(30);
-/// More voters only make commits slower.
+/// The most voters in a cluster. More would only make commits slower.
 const MAX_VOTERS: usize = 5;
 
 /// What a node tells the others twice a second. It is JSON, so that versions can add fields.
@@ -34,20 +34,20 @@ pub(crate) struct Report {
     pub(crate) is_locked: bool,
     pub(crate) applied: u64,
     pub(crate) behind: u64,
-    /// A node that copies its store, or catches up after that, needs the entries after this one.
+    /// The log entries after this index must be kept for a node that copies this node's store, or catches up after a copy.
     pub(crate) holds_log_after: Option<u64>,
     pub(crate) disk_free: Option<u64>,
     pub(crate) sync_p99: Duration,
     pub(crate) sessions: u64,
-    /// What is wrong with its shared settings.
+    /// What is wrong with the node's shared settings.
     pub(crate) settings: Option<String>,
     pub(crate) scan: Option<ReplicaScan>,
-    /// Its clock minus that of the receiver, which measures it.
+    /// The sender's clock minus the receiver's clock, in milliseconds. The receiver measures it.
     #[serde(skip)]
     pub(crate) clock_offset_millis: i64,
 }
 
-/// With less free space, an entry of the log may not fit.
+/// A disk with fewer free bytes counts as full, because a log entry may not fit.
 const FULL_BYTES: u64 = 16 << 20;
 
 /// The state of a member.
@@ -63,7 +63,7 @@ pub(crate) enum Condition {
     ClockWrong,
     Locked,
     DiskLow,
-    /// It is behind, because it cannot write its log.
+    /// The node is behind, because it cannot write its log.
     DiskFull,
 }
 
@@ -99,7 +99,7 @@ pub(crate) struct Survey {
     pub(crate) own: NodeId,
     pub(crate) roster: Arc<Roster>,
     pub(crate) raft: RaftStatus,
-    /// Of this node, and of the members that it has heard from lately.
+    /// The reports of this node, and of the members that it has heard from recently.
     pub(crate) reports: BTreeMap<NodeId, Report>,
 }
 
@@ -151,13 +151,15 @@ impl Survey {
     pub(crate) fn unready(&self) -> Option<Condition> {
         match self.condition(self.own) {
             Condition::Ready => None,
-            // New mail is refused on all nodes then, and users must be able to log in and delete some.
+            // If the whole cluster is short of space, stay ready: new mail is refused on all nodes, and users must be able to log
+            // in and delete mail.
             Condition::DiskLow if self.is_space_low() => None,
             other => Some(other),
         }
     }
 
-    /// How far a clock is at least from those of a majority. Zero if too few are known to tell which one is wrong.
+    /// The smallest distance between a node's clock and the clocks of a majority. Zero if too few clocks are known to tell which is
+    /// wrong.
     pub(crate) fn clock_error(&self, node: NodeId) -> Duration {
         let Some(own) = self.reports.get(&node) else {
             return Duration::ZERO;
@@ -206,8 +208,9 @@ impl Survey {
         others.max_by_key(|node| self.raft.matched.get(node))
     }
 
-    /// The voters that stay, and as many ready learners as give an odd number: one more would tolerate no further failure.
-    /// No voter is demoted for that, because new mail would then be on fewer disks than the operator expects.
+    /// The voters that the cluster should have: those that stay, and enough ready learners to make an odd number (an even number
+    /// tolerates no further failure). No voter is demoted to reach an odd number, because new mail would then be on fewer disks
+    /// than the operator expects.
     pub(crate) fn wanted_voters(&self) -> BTreeSet<NodeId> {
         let mut voters = self.raft.voters.clone();
         voters.retain(|&node| !self.is(node, MemberMode::Leaving));

@@ -1,4 +1,4 @@
-//! The supervised actors of the network. Raft depends on none of them, so a crash never costs a vote.
+//! The supervised actors of the network. Raft depends on none of them, so an actor's crash never takes a voter out of the cluster.
 //!
 //! ```text
 //! peers/<number>   sends heartbeats to one node
@@ -6,7 +6,7 @@
 //! gateway          runs the requests of other nodes to the services of this one
 //! ```
 //!
-//! The requests that the acceptor or the gateway is working on end with it, and their callers get an error.
+//! The requests that the acceptor or the gateway is working on end when that actor dies, and their callers get an error.
 
 mod peer;
 
@@ -20,7 +20,7 @@ use supervision::{
 use self::peer::PeerActor;
 use crate::{handlers::Job, network::PeerNetwork};
 
-/// Nodes to which heartbeats are sent.
+/// The most nodes to which heartbeats are sent.
 const MAX_PEERS: usize = 256;
 
 /// The actor of a node that crashes more often than this is parked.
@@ -97,7 +97,8 @@ impl Actor for Gateway {
     }
 }
 
-/// A request that panics fails alone. Its sender may repeat it, and anybody can ask to join, so it must not crash the actor.
+/// Runs a request. A panic fails only this request and must not crash the actor, because the sender may repeat the request, and
+/// anybody can ask to join.
 async fn answer(job: Job, actor_path: String) {
     if let Err(panic) = catching(pin!(job.run())).await {
         report_panic(

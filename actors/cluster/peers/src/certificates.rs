@@ -15,7 +15,7 @@ use x509_parser::parse_x509_certificate;
 /// connect, and learn of its offset.
 const LIFETIME: Duration = Duration::from_hours(90 * 24);
 
-/// A certificate is renewed when less than this is left. A clock may be ahead by as much.
+/// A certificate is renewed when less than this time is left. It is therefore also the most that another node's clock may be ahead.
 const RENEWAL: Duration = Duration::from_hours(60 * 24);
 
 /// The name that all nodes have in their certificates, beside their own. It is never looked up (RFC 6761 §6.4).
@@ -24,9 +24,9 @@ pub(crate) const ANY_NODE: &str = "cluster.invalid";
 /// The certificate authority of a cluster. It does not expire.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterAuthority {
-    /// Its self-signed certificate.
+    /// The authority's self-signed certificate, in PEM.
     pub certificate: String,
-    /// Its private key.
+    /// The authority's private key, in PEM.
     pub key: String,
 }
 
@@ -84,12 +84,12 @@ pub struct NodeIdentity {
     pub authority: String,
     /// The certificate of the node.
     pub certificate: String,
-    /// Its private key.
+    /// The node's private key, in PEM.
     pub key: String,
 }
 
 impl NodeIdentity {
-    /// The number in the certificate.
+    /// The node number that the certificate names.
     pub fn node(&self) -> io::Result<NodeId> {
         node_of(&der(&self.certificate)?)
     }

@@ -25,7 +25,7 @@ use crate::{
     tls::{NodeTls, joining_client},
 };
 
-/// Connections to and from one node. A further one closes the oldest.
+/// The most connections to and from one node. A further connection closes the oldest.
 const MAX_CONNECTIONS: usize = 256;
 
 /// The time to answer a request to join.
@@ -111,7 +111,7 @@ impl LocalEndpoint {
         timeout(HANDSHAKE_LIMIT, Box::pin(greet)).await?
     }
 
-    /// Answers the greeting of a client, and returns who it is.
+    /// Answers the greeting of a client, and returns the client's node number.
     pub(crate) async fn admit(&self, stream: &mut PeerStream, greeting: &[u8]) -> io::Result<NodeId> {
         let certificate = stream.tls.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let node = node_of(certificate.ok_or_else(|| io::Error::other("the client has no certificate"))?)?;

@@ -30,7 +30,7 @@ pub(crate) struct HandlerTable {
     pub(crate) gateway: Option<Address<Job>>,
 }
 
-/// Copies share the table.
+/// The functions that answer the requests of other nodes. Clones share the table.
 #[derive(Clone, Default)]
 pub(crate) struct Handlers(pub(crate) Arc<Mutex<HandlerTable>>);
 

@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::{network::PeerReport, pool::StreamPool, stream::MAX_SMALL_FRAME};
 
-/// The time for an answer. It is short enough for a second attempt before the node counts as unreachable.
+/// The timeout for a heartbeat's answer. It is short enough for a second attempt before the node counts as unreachable.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
 pub(crate) async fn heartbeat(streams: &Arc<StreamPool>, clock: Clock) -> io::Result<PeerReport> {

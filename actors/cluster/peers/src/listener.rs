@@ -26,16 +26,16 @@ use crate::{
     stream::{HANDSHAKE_LIMIT, MAX_SMALL_FRAME, PeerStream, Purpose},
 };
 
-/// Connections whose clients have not proved that they are nodes of this cluster.
+/// The most connections whose clients have not yet proved that they are nodes of this cluster.
 pub(crate) const MAX_UNAUTHENTICATED: usize = 128;
 
-/// Requests to join that are handled at the same time.
+/// The most requests to join that are handled at the same time.
 const MAX_JOINS: usize = 8;
 
 /// The pause after `accept` has failed, as it does without free file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Runs until it is dropped, which closes its connections.
+/// Accepts connections from other nodes. Dropping the future closes all of them.
 pub(crate) async fn listen(socket: TcpListener, endpoint: Arc<LocalEndpoint>, handlers: Handlers) {
     let _essential = Essential::new("the listener for other nodes");
 
@@ -67,13 +67,14 @@ pub(crate) async fn listen(socket: TcpListener, endpoint: Arc<LocalEndpoint>, ha
     }
 }
 
-/// Connections that are not authenticated, from the oldest to the newest. A new one is never refused, because idle connections could
-/// then lock the members out. It evicts the oldest of the address that has the most.
+/// Connections that are not authenticated, from the oldest to the newest. A new one is never refused, because idle connections
+/// could then lock the members out. Instead it evicts the oldest connection of the IP address that has the most.
 #[derive(Default)]
 struct Unauthenticated(Vec<(IpAddr, oneshot::Sender<()>)>);
 
 impl Unauthenticated {
-    /// The connection counts until the receiver is dropped, and must be closed when that completes.
+    /// Registers a connection, which counts until the returned receiver is dropped. If the receiver completes, the connection was
+    /// evicted and must be closed.
     fn add(&mut self, client: IpAddr) -> oneshot::Receiver<()> {
         self.0.retain(|(_, sender)| !sender.is_closed());
         if self.0.len() >= MAX_UNAUTHENTICATED {
@@ -166,7 +167,7 @@ impl PortServer {
         }
     }
 
-    /// Each answer has the time in milliseconds, in eight octets, and the report.
+    /// Answers heartbeats on a stream. Each answer has this node's time in milliseconds (eight bytes), followed by its report.
     async fn answer_heartbeats(&self, mut stream: PeerStream) -> io::Result<()> {
         loop {
             stream.receive(MAX_SMALL_FRAME).await?;

@@ -38,7 +38,7 @@ use crate::{
 /// The longest time for a forwarded proposal. Its caller usually has a shorter deadline.
 const PROPOSAL_LIMIT: Duration = Duration::from_secs(30);
 
-/// Tasks that no actor owns. The panic hook lists the panic of one, and the others continue.
+/// Tasks that no actor owns. If one of them panics, the panic hook lists the crash, and the others continue.
 #[expect(
     clippy::disallowed_types,
     reason = "Raft needs the network while the supervision tree starts, drains or restarts"
@@ -48,13 +48,13 @@ pub(crate) type NetworkTasks = tokio::task::JoinSet<()>;
 /// The answer of a node to a heartbeat.
 #[derive(Clone, Debug)]
 pub struct PeerReport {
-    /// What it says about itself; see [`PeerNetwork::on_heartbeat`].
+    /// What the node says about itself; see [`PeerNetwork::on_heartbeat`].
     pub report: Bytes,
-    /// How far its clock is ahead of this node's. The error is at most half of the round trip.
+    /// How far the other node's clock is ahead of this node's. The error is at most half of the round trip.
     pub clock_offset_millis: i64,
     /// How long the answer took.
     pub round_trip: Duration,
-    /// When it arrived.
+    /// When the answer arrived.
     pub at: Instant,
 }
 
@@ -146,12 +146,12 @@ impl PeerNetwork {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// Sets what answers all lanes of Raft.
+    /// Sets the handler for Raft's requests on all lanes.
     pub fn on_raft(&self, handler: RemoteService) {
         self.serve(RAFT, handler);
     }
 
-    /// Sets what answers requests to [`join`](crate::join). Anybody can send these.
+    /// Sets the handler for requests to [`join`](crate::join). Anybody can send these.
     pub fn on_join(
         &self,
         handler: impl Fn(SocketAddr, Bytes) -> RemoteAnswer<Bytes> + Send + Sync + 'static,
@@ -159,7 +159,7 @@ impl PeerNetwork {
         self.handlers.0.lock().join = Some(Arc::new(handler));
     }
 
-    /// Sets what serves the other end of [`Self::open_snapshot`].
+    /// Sets the handler that serves the other end of [`Self::open_snapshot`].
     pub fn on_snapshot(
         &self,
         handler: impl Fn(NodeId, PeerStream) -> RemoteAnswer<()> + Send + Sync + 'static,
@@ -167,7 +167,8 @@ impl PeerNetwork {
         self.handlers.0.lock().snapshot = Some(Arc::new(handler));
     }
 
-    /// Sets what makes this node's report, of less than 64 KiB, for each heartbeat. It must not block.
+    /// Sets the function that makes this node's report for each heartbeat. The report must be below 64 KiB, and the function must
+    /// not block.
     pub fn on_heartbeat(&self, report: impl Fn() -> Bytes + Send + Sync + 'static) {
         self.handlers.0.lock().report = Some(Arc::new(report));
     }

@@ -18,10 +18,10 @@ use crate::{
     stream::{PeerStream, Purpose, check_size},
 };
 
-/// Calls in progress in one pool, and also handshakes. Further ones wait.
+/// The most calls in progress in one pool, and also the most handshakes. Further ones wait.
 const MAX_CALLS: usize = 32;
 
-/// Streams that are kept for later calls.
+/// The most idle streams that are kept for later calls.
 const MAX_IDLE: usize = 8;
 
 pub(crate) struct StreamPool {
@@ -45,7 +45,7 @@ impl StreamPool {
         })
     }
 
-    /// The caller sets the deadline.
+    /// Sends a request, and returns the answer. There is no timeout here: the caller sets the deadline.
     pub(crate) async fn call(self: &Arc<Self>, request: &[u8], max_octets: usize) -> io::Result<Bytes> {
         check_size(request.len(), max_octets)?;
         let _permit = self.calls.acquire().await.map_err(io::Error::other)?;

@@ -17,10 +17,10 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{client::RemoteClient, server::serve};
 
-/// Octets of the requests on one connection that have no answer yet.
+/// The most bytes of unanswered requests on one connection.
 const MAX_PENDING_OCTETS: usize = 2 * MAX_MESSAGE_OCTETS;
 
-/// The number of these requests.
+/// The most unanswered requests on one connection.
 const MAX_PENDING: usize = 1024;
 
 /// The longest time that a call may take.
@@ -35,7 +35,7 @@ struct Invitation {
 
 #[derive(RactorClusterMessage)]
 enum RemoteMsg {
-    /// Ticket, service, time limit in milliseconds, and request. The last octet of the reply is its status.
+    /// Ticket, service, time limit in milliseconds, and request. The last byte of the reply is its status.
     #[rpc]
     Call(u128, String, u64, Vec<u8>, RpcReplyPort<Vec<u8>>),
 }

@@ -1,4 +1,4 @@
-//! A TLS connection to another node, and its frames: the length in four octets, a status in one, and the payload.
+//! A TLS connection to another node, and its frames: the length in four bytes, a status in one, and the payload.
 
 use std::{
     io::{self, ErrorKind},
@@ -17,24 +17,24 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
-/// The largest greeting, heartbeat, request to join, answer to these, or error.
+/// The largest frame, in bytes, for greetings, heartbeats, requests to join, their answers, and errors.
 pub(crate) const MAX_SMALL_FRAME: usize = 64 << 10;
 
-/// The time for TLS and the first frame.
+/// The timeout for the TLS handshake and the first frame.
 pub(crate) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
 
-/// A node that does not answer for so long is unreachable.
+/// A node that does not answer for this long counts as unreachable.
 pub(crate) const SILENCE_LIMIT: Duration = Duration::from_secs(5);
 
 /// The time for TCP to connect: enough to repeat one lost SYN. After that a new attempt is faster than the kernel's backoff.
 const CONNECT_LIMIT: Duration = Duration::from_millis(1500);
 
-/// Without this buffer, rustls would read 4 KiB with each system call.
+/// The size of the read buffer. Without it, rustls would read only 4 KiB with each system call.
 const READ_BUFFER: usize = 64 << 10;
 
-/// The status of a payload.
+/// The status byte of a frame with a normal payload.
 pub(crate) const OK: u8 = 0;
-/// The status of the text of an error.
+/// The status byte of a frame whose payload is an error message.
 pub(crate) const FAILED: u8 = 1;
 
 /// What a stream is for.
@@ -56,7 +56,7 @@ impl Purpose {
         Self::Join,
     ];
 
-    /// Its name in ALPN (RFC 7301), with the version of its protocol.
+    /// The stream's protocol name in ALPN (RFC 7301), with the version of its protocol.
     pub(crate) const fn alpn(self) -> &'static [u8] {
         match self {
             Self::Raft => b"angarium-raft/1",
@@ -68,12 +68,12 @@ impl Purpose {
     }
 }
 
-/// Closes a connection, whichever task reads or writes it; at the latest when it is dropped.
+/// A handle that closes a connection while any task reads or writes it. Dropping the handle closes the connection, too.
 pub(crate) struct Closer(Socket);
 
 impl Closer {
     pub(crate) fn close(&self) {
-        // It fails if the connection is closed already.
+        // The error is ignored: `shutdown` fails if the connection is closed already.
         let _ = self.0.shutdown(Shutdown::Both);
     }
 }
@@ -125,7 +125,7 @@ impl PeerStream {
         self.write(OK, payload).await
     }
 
-    /// Receives a frame. One above the limit is an error, and is not read.
+    /// Receives a frame. A frame above the limit is an error, and is not read.
     pub async fn receive(&mut self, max_octets: usize) -> io::Result<Bytes> {
         self.receive_answer(max_octets).await?
     }
@@ -137,7 +137,7 @@ impl PeerStream {
         }
     }
 
-    /// The inner error is one that the other node has sent; the stream can still be used.
+    /// Receives the answer to a call. The inner error was sent by the other node, and leaves the stream usable.
     pub(crate) async fn receive_answer(&mut self, max_octets: usize) -> io::Result<io::Result<Bytes>> {
         let mut header = [0; 5];
         self.tls
@@ -178,7 +178,7 @@ impl PeerStream {
 
 fn prepare(socket: TcpStream) -> io::Result<BufReader<TcpStream>> {
     socket.set_nodelay(true)?;
-    // Ends connections that the other node has given up during a partition.
+    // TCP keepalive ends connections that the other node has given up during a partition.
     let keepalive = TcpKeepalive::new()
         .with_time(SILENCE_LIMIT)
         .with_interval(SILENCE_LIMIT);

@@ -28,7 +28,7 @@ static PROVIDER: LazyLock<Arc<CryptoProvider>> =
 
 /// Both sides of TLS for one identity.
 pub(crate) struct NodeTls {
-    /// It also accepts clients without a certificate, which may only ask to join.
+    /// The server's TLS configuration. It also accepts clients without a certificate, which may only ask to join.
     pub(crate) server: Arc<ServerConfig>,
     pub(crate) client: ClientConfig,
 }

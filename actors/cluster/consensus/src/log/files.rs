@@ -12,14 +12,14 @@ use std::{
 use parking_lot::Mutex;
 use store::disk;
 
-/// How often a write is tried on a full disk.
+/// The pause before a write is retried on a full disk.
 const FULL_DISK_PAUSE: Duration = Duration::from_millis(200);
 
 /// The files of one directory. Contents are durable after `sync`, and names after `sync_directory`.
 pub(super) trait LogFiles: Send + Sync {
     fn names(&self) -> io::Result<Vec<String>>;
     fn length(&self, name: &str) -> io::Result<u64>;
-    /// Returns fewer octets than `length` if the file ends earlier.
+    /// Reads a part of a file. Returns fewer bytes than `length` if the file ends earlier.
     fn read(&self, name: &str, offset: u64, length: u64) -> io::Result<Vec<u8>>;
     /// Creates a file, or empties an existing one.
     fn create(&self, name: &str) -> io::Result<()>;
@@ -63,7 +63,7 @@ impl LogDirectory {
         })
     }
 
-    /// Repeats a change while the disk is full. A sync must not be repeated: Linux reports its failure only once.
+    /// Retries a change while the disk is full. A sync must not be repeated: Linux reports its failure only once.
     fn when_there_is_room<T>(&self, change: impl Fn() -> io::Result<T>) -> io::Result<T> {
         let mut is_logged = false;
         loop {

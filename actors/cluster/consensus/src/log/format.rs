@@ -1,4 +1,4 @@
-//! The names and octets of the log's files. Numbers are big-endian.
+//! The names and the binary format of the log's files. Numbers are big-endian.
 //!
 //! ```text
 //! 0000000007.log   records, a sync mark, then zeros or the contents from before the file was reused
@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 pub const MAX_RECORD_OCTETS: usize = 24 << 20;
 pub(super) const MANIFEST: &str = "manifest";
 pub(super) const VOTE: &str = "vote";
-/// The version in the manifest also applies to the records.
+/// The format version of the manifest. It also applies to the records.
 const VERSION: u8 = 1;
 pub(super) const MARK_OCTETS: usize = 20;
 const FIELD_OCTETS: usize = 21;
@@ -33,20 +33,20 @@ pub(super) type Salt = [u8; 8];
 /// Identifies a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogPosition {
-    /// The term of the leader that created it.
+    /// The term of the leader that created the record.
     pub term: u64,
-    /// Its number in the log.
+    /// The record's sequence number in the log.
     pub index: u64,
 }
 
 /// One entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogRecord {
-    /// Its term and index.
+    /// The record's term and index.
     pub position: LogPosition,
     /// Tells the caller how to interpret the data.
     pub kind: u8,
-    /// At most [`MAX_RECORD_OCTETS`].
+    /// The payload, of at most [`MAX_RECORD_OCTETS`] bytes.
     pub data: Bytes,
 }
 

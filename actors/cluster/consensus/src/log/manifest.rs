@@ -1,6 +1,6 @@
 //! The sparse index of the log: which records exist, and where they are.
 //!
-//! It is saved at a truncation, at a purge and when a new file begins. Records that were appended later are found by
+//! The manifest is saved at a truncation, at a purge and when a new file begins. Records that were appended later are found by
 //! reading on from its tail. The tail only moves forward, so a truncated record is never read again.
 
 use std::{io, ops::Range};
@@ -13,16 +13,16 @@ use super::{
     format::{self, LogPosition, LogRecord, Salt},
 };
 
-/// Sizes in octets. Tests use small ones.
+/// Size limits of the log, in bytes. Tests use small limits.
 #[derive(Clone, Copy)]
 pub(super) struct Sizes {
-    /// The records of one file.
+    /// The bytes of records in one file.
     pub file: u64,
     /// An extent ends with the record that reaches this size. 4 GiB of records need 0.5 MiB of memory.
     pub extent: u64,
     /// How far a new file is filled with zeros at a time.
     pub fill: u64,
-    /// The newest records, which are kept in memory.
+    /// The bytes of the newest records that are kept in memory.
     pub cache: u64,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Location {
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Extent {
     start: Location,
-    /// Includes records that were truncated or purged.
+    /// The extent's length in bytes, including records that were truncated or purged.
     octets: u64,
     first_index: u64,
     last: LogPosition,
@@ -56,7 +56,7 @@ pub(super) struct Extent {
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct LogManifest {
     pub purged: Option<LogPosition>,
-    /// In the order of their indexes. Each has at least one record that is not purged.
+    /// The extents, in the order of their indexes. Each has at least one record that is not purged.
     extents: Vec<Extent>,
     /// Where the next record goes.
     pub tail: Location,
@@ -75,7 +75,7 @@ impl LogManifest {
         first.max(after(self.purged))..after(self.last())
     }
 
-    /// Files with lower numbers can be reused.
+    /// The number of the oldest file that is still needed. Files with lower numbers can be reused.
     pub(super) fn first_file(&self) -> u64 {
         self.extents
             .first()
@@ -152,7 +152,7 @@ impl LogManifest {
 }
 
 impl Extent {
-    /// Reads and verifies those of its records that are `wanted`.
+    /// Reads and verifies those records of the extent that are `wanted`.
     pub(super) fn read(&self, files: &dyn LogFiles, wanted: &Range<u64>) -> io::Result<Vec<LogRecord>> {
         let name = format::file_name(self.start.file);
         let mut octets = match files.read(&name, self.start.offset, self.octets) {

@@ -14,12 +14,12 @@ use super::{
     manifest::{LogManifest, Sizes},
 };
 
-/// More than any file of the log has.
+/// An upper bound on the size of a log file, in bytes.
 const MAX_FILE_OCTETS: u64 = 2 * Sizes::DEFAULT.file;
 
 /// Returns the vote, and a manifest of durable records that must be saved before anything is appended.
 pub(super) fn recover(files: &dyn LogFiles, sizes: Sizes) -> io::Result<(LogManifest, Option<Bytes>)> {
-    // After a kill, names may be visible that are not yet durable.
+    // After a kill, file names may be visible that are not yet durable.
     files.sync_directory()?;
     let names = files.names()?;
     let exists = |name: &str| names.iter().any(|other| other == name);
@@ -47,7 +47,8 @@ pub(super) fn recover(files: &dyn LogFiles, sizes: Sizes) -> io::Result<(LogMani
     Ok((manifest, vote))
 }
 
-/// A node without its vote could vote twice in a term. No snapshot repairs that, so the error is not `InvalidData`.
+/// Loads the saved vote. A node without its vote could vote twice in a term. No snapshot repairs that, so the error is not
+/// `InvalidData`.
 fn load_vote(files: &dyn LogFiles) -> io::Result<Option<Bytes>> {
     load(files, VOTE).map_err(|error| match error.kind() {
         ErrorKind::InvalidData | ErrorKind::NotFound => io::Error::other(format!(

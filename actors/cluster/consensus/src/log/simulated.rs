@@ -28,7 +28,7 @@ struct Volume {
     durable_names: BTreeMap<String, Arc<Mutex<Inode>>>,
     /// How many more changes succeed before one fails.
     until_failure: Option<u32>,
-    /// What that becomes when the next file is reused.
+    /// The value that `until_failure` gets when the next file is reused.
     after_reuse: Option<u32>,
     is_full: bool,
     random: StdRng,
@@ -55,12 +55,12 @@ impl SimulatedDisk {
         })))
     }
 
-    /// Lets so many writes, syncs and changes of names succeed, and fails the next one. `None` cancels that.
+    /// Lets the given number of writes, syncs and renames succeed, and fails the next one. `None` cancels the fault.
     pub fn fail_after(&self, changes: Option<u32>) {
         self.0.lock().until_failure = changes;
     }
 
-    /// The same, counted from the moment at which a purged file is reused.
+    /// Like [`Self::fail_after`], but counts from the moment at which a purged file is reused.
     pub fn fail_after_reuse(&self, changes: Option<u32>) {
         self.0.lock().after_reuse = changes;
     }
@@ -106,7 +106,7 @@ impl SimulatedDisk {
         (*names, *durable_names) = (kept.clone(), kept);
     }
 
-    /// Inverts one bit of the octet at `offset` of a file.
+    /// Inverts one bit of the byte at `offset` of a file.
     pub fn flip_bit(&self, name: &str, offset: usize) -> io::Result<()> {
         let mut volume = self.0.lock();
         let bit = 1u8 << volume.random.random_range(0..8u8);

@@ -11,7 +11,7 @@ use super::{
     writer::LogJob,
 };
 
-/// How many syncs the percentile covers.
+/// The number of recent syncs from which the percentile of sync times is computed.
 const SYNC_SAMPLES: usize = 1000;
 
 pub(super) struct LogState {
@@ -23,7 +23,7 @@ pub(super) struct LogState {
     pub is_closed: bool,
     /// The last index in the files that are [retired](Self::retire_files).
     pub retired: Option<u64>,
-    /// The end of the log, with at least all records that are not synced.
+    /// The newest records of the log, including at least all that are not synced.
     cache: VecDeque<LogRecord>,
     cache_octets: u64,
     sizes: Sizes,
@@ -113,7 +113,7 @@ impl LogState {
         self.save_manifest();
     }
 
-    /// Continues in a new file, unless that was done before.
+    /// Marks the present files as retired and continues in a new file. Only the first call has an effect.
     pub(super) fn retire_files(&mut self) {
         if self.retired.is_some() {
             return;

@@ -23,7 +23,7 @@ use super::{
 pub(super) const SPARE_FILES: usize = 2;
 /// Records are collected up to this size for one system call.
 const BUFFER_OCTETS: usize = 1 << 20;
-/// Filling writes every block twice, which pays only if at least so many syncs fit into the zeros.
+/// Filling a file with zeros writes every block twice. That pays off only if at least this many syncs fit into the filled space.
 const SYNCS_PER_FILL: u64 = 8;
 
 pub(super) enum LogJob {
@@ -58,7 +58,7 @@ pub(super) struct LogWriter {
     first_file: u64,
     /// See [`LogJob::Retire`].
     first_reusable: u64,
-    /// Where the buffer goes.
+    /// The file position at which the buffer will be written.
     tail: Location,
     buffer: Vec<u8>,
     /// The offset up to which the current file is durable.
@@ -165,7 +165,7 @@ impl LogWriter {
         Ok(Some(started.elapsed()))
     }
 
-    /// All records that `manifest` lists must be durable.
+    /// Saves the manifest. All records that `manifest` lists must be durable.
     fn save_manifest(&mut self, manifest: &LogManifest) -> io::Result<()> {
         let name = file_name(manifest.tail.file);
         if self.numbers.insert(manifest.tail.file) {
@@ -200,7 +200,7 @@ impl LogWriter {
         Ok(())
     }
 
-    /// The name of a purged file, if there are more than `keep`.
+    /// Takes the name of a purged file for reuse or deletion, if there are more than `keep` purged files.
     fn take_spare(&mut self, keep: usize) -> Option<String> {
         self.numbers.range(..self.first_file).nth(keep)?;
         self.numbers.pop_first().map(file_name)

@@ -18,13 +18,15 @@ use super::{
 };
 use crate::LOG;
 
-/// Less than an actor may take to start.
+/// The timeout for reading the edges from the store. It is shorter than the time that an actor may take to start.
 const READ_TIME: Duration = Duration::from_secs(5);
 
-/// How often it looks for edges without an actor: that of a removed edge may still have had the name.
+/// How often the keeper looks for edges without an actor. A start can fail while the actor of a removed edge still has the same
+/// name.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// More restarts than the growing delays between them allow: without a link, an administrator may not reach this server.
+/// The restart limit for edge actors. The backoff between restarts keeps it out of reach, because without a link an administrator
+/// may not reach this server.
 const PEER_INTENSITY: Intensity = Intensity::new(20, Duration::from_secs(60));
 
 /// The supervisor `/edges`. It must start before the queues, which otherwise send from home, and stop after them and the listeners.
@@ -59,7 +61,8 @@ impl Actor for Keeper {
     }
 }
 
-/// A failure is no crash: the server must also run while its master key or its database is missing.
+/// Reads the edges from the store. A failure does not crash the actor: the server must also run while its master key or its
+/// database is missing.
 async fn read_once(context: &AdminContext, edges: &Edges) {
     let _changing = edges.shared.changing.lock().await;
     let before = *edges.shared.reading.lock();
@@ -92,7 +95,7 @@ async fn start_actors(context: AdminContext, edges: Edges, actors: Dynamic<PeerA
             sleep(CHECK_INTERVAL).await;
             read_once(&context, &edges).await;
         }
-        // The mail that has waited is tried again, also if there is no edge.
+        // Signal the queue to retry the mail that has waited, even if there turns out to be no edge.
         edges.shared.connected.send_replace(());
     }
 
@@ -107,7 +110,7 @@ async fn start_actors(context: AdminContext, edges: Edges, actors: Dynamic<PeerA
                     edges: edges.clone(),
                     peer: Arc::clone(peer),
                 };
-                // It fails if the actor is being restarted, or the server stops.
+                // Starting fails if the actor is being restarted, or the server stops.
                 drop(actors.start(name, move |_| args.clone()));
             }
         }

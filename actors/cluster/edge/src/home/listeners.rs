@@ -40,7 +40,8 @@ pub(super) fn obstacle(listener: &Listener) -> Option<&'static str> {
     None
 }
 
-/// The port of a listener on an edge. Unless the operator has chosen, those are opened that listen on all addresses here.
+/// The port of a listener on an edge. Unless the operator has chosen listeners, an edge opens those that listen on all addresses at
+/// home.
 fn port(name: &str, listener: &Listener, chosen: &[String]) -> Option<Port> {
     let everywhere = listener.bind.iter().find(|address| address.ip().is_unspecified());
     let is_wanted = if chosen.is_empty() {
@@ -67,7 +68,7 @@ pub(crate) fn ports(config: &Config, chosen: &[String]) -> Vec<Port> {
         .collect()
 }
 
-/// What an edge has said about the ports for which it was asked, and nothing else.
+/// Filters an edge's port reports down to the ports that it was asked to open.
 pub(super) fn checked_reports(asked: &[Port], reports: &[PortReport]) -> Vec<PortReport> {
     let mut checked = Vec::new();
     for port in asked {

@@ -134,7 +134,7 @@ impl EdgeAdd {
     }
 }
 
-/// An edge that has not joined may get a new token.
+/// Fails unless this edge can be added. An edge that has not joined yet may be added again, to get a new token.
 async fn require_room(context: &AdminContext, name: IpAddr) -> Result<(), Problem> {
     if context.cluster.is_some() || context.config().cluster.address.is_some() {
         return Err(Problem::failed(

@@ -19,11 +19,11 @@ use tokio::{
 use super::{Edges, session};
 use crate::{LOG, link::Opener, wire::PortReport};
 
-/// The pauses between attempts to connect. A link that lasts beyond the longest pause resets them.
+/// The first and the longest pause between attempts to connect. A link that lasts beyond the longest pause resets them.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(4);
 
-/// What is known about an edge. It outlives the actor.
+/// What is known about an edge. This state outlives the edge's actor.
 pub(super) struct Peer {
     name: IpAddr,
     pub(super) state: Mutex<PeerState>,
@@ -37,7 +37,7 @@ pub(super) struct PeerState {
     pub(super) since: Timestamp,
     /// Why there is no link.
     pub(super) error: Option<String>,
-    /// How many clients without a public address have come since the last one with it.
+    /// The number of consecutive clients that had no public address.
     pub(super) private_clients: u32,
     /// A mail server that another edge has reached after this one had failed, unless this one has reached any since.
     pub(super) cannot_reach: Option<IpAddr>,
@@ -105,7 +105,7 @@ impl Peer {
         state.error = None;
     }
 
-    /// Returns whether there was a link.
+    /// Records that the link is down. Returns whether it was up before.
     fn lose_link(&self, error: String, now: Timestamp) -> bool {
         let mut state = self.state.lock();
         let had_link = state.link.take().is_some();
@@ -190,7 +190,7 @@ async fn keep_link_until_removed(args: Args, actor: Address<Removed>) {
     let _ = actor.call::<()>(Duration::MAX, |_| Removed).await;
 }
 
-/// Connects again and again. Returns only when the token has expired unused.
+/// Keeps the link up, reconnecting after each failure. Returns only when the join token has expired unused.
 async fn keep_link(args: Args) {
     let Args { context, peer, .. } = &args;
     let mut wanted = EDGE_LINKS_WANTED.share(0);
@@ -202,7 +202,7 @@ async fn keep_link(args: Args) {
         let began = Instant::now();
         let Err(error) = session::run(&args, &mut wanted).await;
 
-        // Nobody listens until `edge join` has run, and an outage repeats its error.
+        // Not every error is logged: nobody listens on the edge until `edge join` has run, and an outage repeats the same error.
         let error = error.to_string();
         let had_link = peer.lose_link(error.clone(), context.clock.timestamp());
         if had_link || (peer.has_joined() && error != logged) {

@@ -30,10 +30,11 @@ use crate::{
     },
 };
 
-/// Short, so that a link comes back soon after an outage in which packets were dropped.
+/// The timeout for connecting to an edge. It is short, so that a link comes back soon after an outage in which packets were
+/// dropped.
 const CONNECT_TIME: Duration = Duration::from_secs(5);
 
-/// `wanted` counts the edge as soon as it has joined.
+/// Runs one link to an edge until it fails. The gauge share `wanted` counts the edge as soon as it has joined.
 pub(super) async fn run(args: &Args, wanted: &mut GaugeShare) -> io::Result<Infallible> {
     let record = args.peer.record();
     let socket = within(CONNECT_TIME, TcpStream::connect(record.address)).await?;
@@ -50,7 +51,7 @@ pub(super) async fn run(args: &Args, wanted: &mut GaugeShare) -> io::Result<Infa
         if let Ok(permit) = Arc::clone(&room).try_acquire_owned() {
             let args = args.clone();
             spawn_connection(&mut clients, "client", async move {
-                // A client whose stream fails has nothing to lose but its connection.
+                // The error is ignored: a failed stream costs the client only its connection.
                 drop(serve_client(&args, stream).await);
                 drop(permit);
             });
@@ -88,7 +89,7 @@ async fn greet(args: &Args, socket: TcpStream, record: &Edge) -> io::Result<TlsS
         }
     };
 
-    // Durable before the edge hears of it, and forgets its token.
+    // Save the join durably before telling the edge, which then forgets its token.
     let mut joined = record.clone();
     joined.standing = EdgeStanding::Joined { fingerprint };
     joined.public_addresses = public_addresses(record.address.ip(), &addresses);
@@ -145,7 +146,7 @@ fn explain(error: io::Error) -> io::Error {
     }
 }
 
-/// The link counts as up from the first answer, because the ports are open then.
+/// Sends heartbeats until the link fails. The link counts as up from the first answer, because the ports are open then.
 async fn send_heartbeats(args: &Args, opener: Opener) -> io::Result<Infallible> {
     let Args { context, edges, peer } = args;
     let mut open = None;

@@ -12,7 +12,7 @@ use store::record::edge::{Edge, EdgeStanding};
 use super::{Edges, peer::PeerState, records};
 use crate::link::MAX_CLIENTS;
 
-/// So many clients in a row without a public address are no accident.
+/// This many consecutive clients without a public address suggest that the edge does not see its clients' real addresses.
 const SUSPICIOUS_PRIVATE_CLIENTS: u32 = 3;
 
 /// How an edge stands.
@@ -57,7 +57,7 @@ pub struct EdgeRow {
 /// All edges, in the order in which outgoing mail tries them.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails if the store cannot be read.
 pub async fn list(context: &AdminContext) -> Result<Vec<EdgeRow>, Problem> {
     let now = context.clock.timestamp();
     let running = context.service::<Edges>().ok();

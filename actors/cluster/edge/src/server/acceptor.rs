@@ -86,11 +86,11 @@ async fn follow_ports(shared: Arc<Shared>, link_actor: Address<NewClient>) -> Re
 async fn accept_clients(shared: Arc<Shared>, port: Arc<OpenPort>, link_actor: Address<NewClient>) {
     let accepted = port.sockets.accept(|socket, address| {
         let client = shared.ports.admit(&port.asked, socket, address);
-        // While the actor of the link restarts, the connection is closed, and its client tries again.
+        // If the link's actor is restarting, the message is lost: the connection is closed, and its client tries again.
         let _ = link_actor.cast(client);
     });
 
-    // A restart would find the same broken socket. The next heartbeat binds a new one.
+    // The error is only logged, because a restarted actor would find the same broken socket. The next heartbeat binds a new socket.
     let Err(error) = accepted.await;
     tracing::error!(target: LOG, port = port.asked.number, %error, "cannot accept connections");
     shared.ports.close_unless(|open| open.asked != port.asked);

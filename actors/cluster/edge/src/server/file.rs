@@ -1,4 +1,4 @@
-//! The one file of an edge.
+//! The file in which an edge keeps its key and settings. An edge stores nothing else.
 
 use std::{fs, io, net::IpAddr, path::Path};
 
@@ -13,18 +13,18 @@ use crate::{
 /// All that an edge keeps. Its key opens the link, and nothing else.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct EdgeFile {
-    /// Where home connects.
+    /// The port on which the edge waits for the link from home.
     pub(super) port: u16,
-    /// Those to listen on and to send from; all if there are none.
+    /// The addresses to listen on and to send from. If the list is empty, all addresses of the machine are used.
     pub(super) addresses: Vec<IpAddr>,
     pub(super) home: Fingerprint,
     pub(super) key: LinkKey,
-    /// Until home has accepted the key.
+    /// The secret from the join token. It is kept only until home has accepted the edge's key.
     pub(super) secret: Option<Secret>,
 }
 
 impl EdgeFile {
-    /// For a machine that is to join, with a new key.
+    /// Makes the file's content for a machine that is about to join, with a new key.
     ///
     /// # Errors
     /// When no key can be made.
@@ -38,10 +38,10 @@ impl EdgeFile {
         })
     }
 
-    /// `None` if there is no such file.
+    /// Reads the edge's file; `None` if it does not exist.
     ///
     /// # Errors
-    /// When it cannot be read, or is damaged.
+    /// Fails if the file cannot be read, or is damaged.
     pub fn read(path: &Path) -> io::Result<Option<Self>> {
         match fs::read(path) {
             Ok(json) => Ok(Some(serde_json::from_slice(&json)?)),
@@ -53,18 +53,18 @@ impl EdgeFile {
     /// Replaces the file durably. Only its owner can read it.
     ///
     /// # Errors
-    /// Those of the system.
+    /// Fails if the file cannot be written.
     pub fn write(&self, path: &Path) -> io::Result<()> {
         disk::write_file(path, 0o600, &serde_json::to_vec(self)?)
     }
 
-    /// Whether it was made from this token.
+    /// Whether the file was made from this token.
     #[must_use]
     pub fn is_of(&self, token: &EdgeToken) -> bool {
         self.home == token.home
     }
 
-    /// Whether home is known to have accepted its key.
+    /// Whether home is known to have accepted the edge's key.
     #[must_use]
     pub const fn has_joined(&self) -> bool {
         self.secret.is_none()

@@ -10,14 +10,14 @@ use crate::relay::spawn_connection;
 
 const MAX_HANDSHAKES: usize = 256;
 
-/// The handshakes end when this is dropped.
+/// The TLS handshakes in progress on the link's port. They are cancelled when this is dropped.
 pub(super) struct Handshakes {
     tasks: Tasks,
     oldest_first: Vec<(IpAddr, AbortHandle)>,
 }
 
 impl Handshakes {
-    /// The handshakes belong to the actor whose task calls this.
+    /// Makes an empty set. Its handshakes will belong to the actor whose task calls this.
     pub(super) fn new() -> Self {
         Self {
             tasks: Tasks::nested(),
@@ -25,7 +25,8 @@ impl Handshakes {
         }
     }
 
-    /// At the limit it ends the oldest of the party that has the most, so a stranger who floods the port cannot keep home out.
+    /// Starts a handshake. At the limit, the oldest handshake of the source with the most is cancelled, so that a flood on the port
+    /// cannot keep home out.
     pub(super) fn start(&mut self, peer: IpAddr, handshake: impl Future<Output = ()> + Send + 'static) {
         self.oldest_first.retain(|(_, task)| !task.is_finished());
         if self.oldest_first.len() >= MAX_HANDSHAKES {

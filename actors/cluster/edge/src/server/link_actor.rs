@@ -57,7 +57,7 @@ impl Actor for LinkActor {
 
     async fn handle(_: &Context<NewClient>, client: NewClient, state: &mut State) -> Result<(), ActorError> {
         spawn_connection(&mut state.tasks, "client", async move {
-            // After an error the client has gone away.
+            // The error is ignored: it only means that the client has gone away.
             drop(client.serve().await);
         });
         Ok(())
@@ -95,7 +95,7 @@ fn lose_home(shared: &Shared) {
 }
 
 /// Ends the present link if it is silent while a new one waits in `next`, as when home has got another address. A link that works
-/// stays, so that a copy of home, such as the trial of a backup, does not take the mail.
+/// stays, so that a copy of home, such as a test restore of a backup, does not take the mail.
 async fn wait_for_successor(
     shared: &Shared,
     links: &mut mpsc::Receiver<FromHome>,

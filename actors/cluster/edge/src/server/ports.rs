@@ -28,7 +28,7 @@ use crate::{
 
 const BACKLOG: u32 = 1024;
 
-/// The pause after the system has had no descriptor for a connection.
+/// The pause after accepting has failed for lack of file descriptors.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(100);
 
 /// One port on all addresses of the edge.
@@ -41,7 +41,7 @@ pub(super) struct Sockets {
 }
 
 impl Sockets {
-    /// Without addresses it listens on all. With port 0 the system chooses.
+    /// Binds the port on these addresses, or on all addresses if the list is empty. With port 0 the system chooses.
     pub(super) fn bind(addresses: &[IpAddr], mut port: u16) -> io::Result<Self> {
         let mut addresses = addresses.to_vec();
         if addresses.is_empty() {
@@ -69,7 +69,7 @@ impl Sockets {
         self.listeners.lock().clear();
     }
 
-    /// Runs until a socket is broken.
+    /// Accepts connections until a socket is broken.
     pub(super) async fn accept(
         &self,
         mut serve: impl FnMut(TcpStream, SocketAddr),
@@ -91,7 +91,7 @@ impl Sockets {
             return Poll::Pending;
         }
 
-        // In turn, so that a flood on one address does not starve the others.
+        // Poll the listeners round-robin, so that a flood on one address does not starve the others.
         listeners.rotate_left(1);
         for listener in listeners.iter() {
             if let Poll::Ready(accepted) = listener.poll_accept(context) {
@@ -126,7 +126,7 @@ pub(super) struct NewClient {
     socket: TcpStream,
     address: SocketAddr,
     port: Port,
-    /// Without a link here, the client is turned away.
+    /// The link to home at the time of accepting. If there was no link, the client is turned away.
     home: Home,
     _place: Option<Place>,
 }
@@ -141,7 +141,7 @@ impl Ports {
         }
     }
 
-    /// The open ports, from now on.
+    /// Subscribes to the list of open ports.
     pub(super) fn follow(&self) -> watch::Receiver<Vec<Arc<OpenPort>>> {
         self.open.subscribe()
     }
@@ -171,8 +171,8 @@ impl Ports {
         }
     }
 
-    /// Mail servers get 421 from now on. The other ports are closed, because a refused connection makes a mail client try the
-    /// next address of the name, which is another edge.
+    /// Handles the loss of the link. Mail servers get 421 from now on. The other ports are closed, because a refused connection
+    /// makes a mail client try the next address of the name, which is another edge.
     pub(super) fn lose_home(&self) {
         self.home.send_modify(|home| home.link = None);
         self.close_unless(|open| open.asked.is_for_servers);
@@ -189,7 +189,7 @@ impl Ports {
         });
     }
 
-    /// Counts a new client. One beyond a limit is treated as if there were no link.
+    /// Counts a new client. A client beyond a limit is treated as if there were no link.
     pub(super) fn admit(&self, port: &Port, socket: TcpStream, address: SocketAddr) -> NewClient {
         let mut home = self.home.borrow().clone();
         let place = self.room.enter(address.ip());
@@ -247,7 +247,7 @@ impl NewClient {
     }
 }
 
-/// The stream of a client that home has taken.
+/// Opens a stream for a client, and announces the client to home. Returns the stream if home accepts the client.
 async fn announce(link: Option<Opener>, client: Client) -> io::Result<Stream> {
     let mut stream = link.ok_or_else(wire::closed)?.open().await?;
     wire::send(&mut stream, &client).await?;

@@ -32,7 +32,8 @@ pub(super) async fn serve(shared: Arc<Shared>, opener: Opener, mut stream: Strea
     }
 }
 
-/// Even home must not reach other services, the edge's own network, or the metadata of its provider.
+/// Connects to port 25 of a public address for home. Even home must not reach other services, the edge's own network, or its
+/// provider's metadata service.
 async fn connect(to: SocketAddr, sources: &[IpAddr]) -> io::Result<Socket> {
     if to.port() != SMTP_PORT || !net::is_public(to.ip()) {
         return Err(io::Error::other(

@@ -17,7 +17,7 @@ use crate::{
     wire::{AddressLimit, NetworkLimit},
 };
 
-/// Clones share it.
+/// The counts of an edge's open client connections, with their limits. Clones share them.
 #[derive(Clone, Default)]
 pub(super) struct Room(Arc<Mutex<Counts>>);
 
@@ -26,7 +26,7 @@ struct Counts {
     all: usize,
     by_origin: Tally,
     by_network: Tally,
-    /// Home's limits. 0 is none.
+    /// Home's connection limits for an origin and for a network. 0 means no limit.
     per_origin: usize,
     per_network: NetworkLimit,
     exempt: Vec<Network>,
@@ -43,7 +43,7 @@ pub(super) struct Place {
     network: IpAddr,
 }
 
-/// What one party has: an IPv4 address, or a /64.
+/// The addresses that one client can use: an IPv4 address, or an IPv6 /64.
 pub(super) fn origin(address: IpAddr) -> IpAddr {
     first_of_network(address, 32, 64)
 }
@@ -60,7 +60,8 @@ fn first_of_network(address: IpAddr, ipv4_prefix: u32, ipv6_prefix: u32) -> IpAd
 }
 
 impl Tally {
-    /// The edge allows twice as many as home, so that a client at the limit still gets home's reply.
+    /// Whether another connection is within the limit. The edge allows twice as many connections as home, so that a client at the
+    /// limit still gets home's reply.
     fn has_room(&self, key: IpAddr, limit_of_home: usize) -> bool {
         let open = self.0.get(&key).copied().unwrap_or(0);
         limit_of_home == 0 || open < limit_of_home.saturating_mul(2)
@@ -96,7 +97,7 @@ impl Room {
         self.0.lock().all
     }
 
-    /// `None` at a limit.
+    /// Counts a new client; `None` if a limit is reached.
     pub(super) fn enter(&self, address: IpAddr) -> Option<Place> {
         let mut counts = self.0.lock();
         let origin = origin(address);

@@ -27,7 +27,7 @@ use crate::{
 
 const DEFAULT_JOINS: u32 = 2;
 const DEFAULT_VALIDITY: Duration = Duration::from_mins(30);
-/// A token gives access to all mail.
+/// The longest validity of a join token. It is short, because a token gives access to all mail.
 const MAX_VALIDITY: Duration = Duration::from_hours(24);
 
 /// An address that other nodes can connect to.
@@ -119,7 +119,7 @@ fn name_or_default(name: Option<String>, context: &AdminContext) -> String {
     name.unwrap_or_else(|| context.config().server.hostname.as_str().to_owned())
 }
 
-/// Connecting a UDP socket sends nothing, but chooses the source address.
+/// This machine's address on the route to a member. Connecting a UDP socket sends nothing, but chooses the source address.
 fn address_towards(member: SocketAddr) -> std::io::Result<SocketAddr> {
     let any: IpAddr = match member {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
@@ -173,7 +173,7 @@ async fn enter(
         let _only = ONE_AT_A_TIME.lock().await;
         require_alone(&context)?;
         require_no_edge(&context).await?;
-        // With a wrong address the server would not start any more.
+        // Test that the address can be bound: with a wrong address, the server would not start any more.
         drop(start::bind(&context.config(), address).await?);
         let running = context.service::<StopRequest>().ok();
         let note = match running {

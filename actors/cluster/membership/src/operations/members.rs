@@ -214,7 +214,7 @@ async fn remove(context: &AdminContext, call: &Call, name: Option<String>) -> Re
         .change(format!("remove the node {name}"))
         .make(context, mark)
         .await?;
-    // After the audit log has been written, which a removed node could not do.
+    // Wait for the removal only now, after the audit log has been written: a removed node could not write it.
     let is_removed = || cluster.roster().is_removed(number) || cluster.stop.is_removed();
     if !call.is_dry_run && !wait_until(REMOVAL_LIMIT, is_removed).await {
         return Err(Problem::failed(format!(

@@ -68,7 +68,7 @@ impl Operation for ClusterVerify {
     }
 }
 
-/// Waits for the results of `nodes`. Each is kept, because a damaged node restarts soon after it has reported.
+/// Waits for the results of `nodes`. Each result is kept once seen, because a damaged node restarts soon after it has reported.
 async fn collect(
     cluster: &ClusterNode,
     call: &Call,
@@ -136,7 +136,7 @@ impl Operation for ClusterRebuild {
             .change(format!("rebuild the node {}", survey.name(survey.own)))
             .with("node", survey.name(survey.own));
         let changed = change.make(context, async { Ok(notes.into()) }).await?;
-        // Only now, so that the restart cannot prevent the entry in the audit log.
+        // Request the rebuild only now, so that the restart cannot prevent the entry in the audit log.
         if !call.is_dry_run {
             cluster.request_rebuild("`cluster rebuild` was run".to_owned());
         }

@@ -62,11 +62,11 @@ pub struct ClusterConcern {
     pub what: String,
     /// What to do about it.
     pub advice: String,
-    /// Whether mail is refused because of it.
+    /// Whether mail is refused because of this problem.
     pub is_error: bool,
-    /// Whether it is that this node has no leader.
+    /// Whether the problem is that this node has no leader.
     pub is_of_quorum: bool,
-    /// The name of the member that it is about.
+    /// The name of the member that the problem concerns.
     pub member: Option<String>,
 }
 
@@ -77,7 +77,7 @@ impl Operation for ClusterStatus {
     async fn run(self, context: &AdminContext, _: &Call) -> Result<ClusterOverview, Problem> {
         let cluster = cluster_of(context)?;
         let survey = cluster.fresh_survey().await;
-        // A node that calls itself ready must take the next session.
+        // Publish the state first: a node that reports itself as ready must accept the next session.
         cluster.publish();
         let (raft, roster) = (&survey.raft, &survey.roster);
         Ok(ClusterOverview {
@@ -85,7 +85,7 @@ impl Operation for ClusterStatus {
             node: survey.name(survey.own),
             term: raft.term,
             leader: raft.leader.map(|leader| survey.name(leader)),
-            // Until a change of the voters has ended, it also takes a majority of the old ones.
+            // Until a change of the voters has ended, a majority of the old voters is needed, too.
             tolerates: survey.spare(&raft.voters).filter(|_| !raft.is_joint).unwrap_or(0),
             commit: raft.committed,
             format_level: roster.format_level,
@@ -173,7 +173,7 @@ fn all_concerns(survey: &Survey) -> Vec<ClusterConcern> {
     of_cluster.into_iter().chain(of_members).collect()
 }
 
-/// Whether this node has the lowest number of those that it hears from. That chooses one of them without a leader.
+/// Whether this node has the lowest number of those that it hears from. This picks one node even when there is no leader.
 pub fn is_first_reachable(cluster: &ClusterNode, own: NodeId) -> bool {
     let survey = cluster.survey();
     let mut numbers = survey.roster.members.iter().map(|member| member.number);

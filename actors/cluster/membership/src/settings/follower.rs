@@ -20,21 +20,21 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// How often this node's file is compared, and a record that could not be applied is tried again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Characters of a problem: it is sent with every heartbeat.
+/// The most characters of a problem's description, which is sent with every heartbeat.
 const MAX_PROBLEM: usize = 500;
 
-/// The actor, and its arguments.
+/// The actor that applies changes of the shared settings. The struct also holds the actor's arguments.
 #[derive(Clone)]
 pub struct SettingsFollower {
     /// The configuration of this node.
     pub settings: Arc<MemberSettings>,
-    /// The actor that switches to another one.
+    /// The actor that switches to a new configuration.
     pub reloader: Address<reloader::Msg>,
-    /// Says whether the tree has started. The reloader refuses before.
+    /// Tells whether the supervision tree has started. Before that, the reloader refuses requests.
     pub context: AdminContext,
 }
 
-/// Its state.
+/// The state of the [`SettingsFollower`].
 pub struct State {
     args: SettingsFollower,
     compared: Option<Instant>,
@@ -110,7 +110,7 @@ fn is_outdated(settings: &MemberSettings) -> bool {
     match settings.stored() {
         Ok(None) => settings.cluster.has_lease(),
         Ok(stored) => stored != settings.state().applied,
-        // The attempt to apply it reports the error.
+        // An unreadable record counts as changed, so that the attempt to apply it reports the error.
         Err(_) => true,
     }
 }

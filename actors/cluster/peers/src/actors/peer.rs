@@ -1,6 +1,6 @@
 //! The actor of another node: sends heartbeats, measures the offset of its clock, and disconnects it when it is silent.
 //!
-//! Transient: it ends when its node is removed. A restart loses nothing.
+//! The actor is transient: it ends when its node is removed. A restart loses nothing.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -18,7 +18,7 @@ use crate::{
 /// The pause between heartbeats.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// The pauses after failed heartbeats.
+/// The backoff after failed heartbeats.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
 pub(super) struct PeerActor;
@@ -30,7 +30,7 @@ pub(super) struct State {
     network: PeerNetwork,
     node: NodeId,
     streams: Arc<StreamPool>,
-    /// The next heartbeat.
+    /// The task that sends the next heartbeat.
     task: Tasks,
     silent_since: Instant,
     backoff: Backoff,
@@ -106,7 +106,7 @@ impl State {
         });
     }
 
-    /// Returns the pause before the next heartbeat.
+    /// Records an answered heartbeat, and returns the pause before the next one.
     fn answered(&mut self, report: PeerReport) -> Duration {
         if self.failure.take().is_some() {
             tracing::info!(target: "angarium::cluster", node = %self.node, "node is reachable again");
@@ -117,11 +117,11 @@ impl State {
         INTERVAL
     }
 
-    /// Returns the pause before the next heartbeat.
+    /// Records a failed heartbeat, and returns the pause before the next one.
     fn failed(&mut self, why: &io::Error) -> Duration {
         if self.silent_since.elapsed() >= SILENCE_LIMIT && self.failure.replace(why.to_string()).is_none() {
             tracing::warn!(target: "angarium::cluster", node = %self.node, %why, "node is unreachable");
-            // The streams of Raft need nothing: each is closed when a call on it is given up.
+            // Raft's streams need not be disconnected: each is closed when a call on it times out.
             let link = self.network.link(self.node);
             link.proposals.disconnect();
             link.services.disconnect();

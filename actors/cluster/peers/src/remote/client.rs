@@ -135,7 +135,7 @@ impl Connection {
     async fn call(&self, service: &str, request: Bytes, limit: Duration) -> io::Result<Bytes> {
         let millis = limit.as_millis() as u64;
         let call = |reply| RemoteMsg::Call(self.ticket, service.to_owned(), millis, request.into(), reply);
-        // The server answers every call within its limit, if only with an error.
+        // The server answers every call within its limit, at least with an error.
         match self.actor.call(call, Some(limit + SILENCE_LIMIT)).await {
             Ok(CallResult::Success(mut answer)) => answer_of(answer.pop().unwrap_or(FAILED), answer),
             _ => {

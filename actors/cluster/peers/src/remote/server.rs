@@ -78,7 +78,8 @@ impl RemoteGateway {
             from,
             ticket: rand::random(),
             handlers,
-            // More than a client uses, which may get an answer before its permit here is released.
+            // Twice the client's limit, because a client may get an answer, and send more, before the request's permit is released
+            // here.
             pending: Arc::new(Semaphore::new(2 * MAX_PENDING_OCTETS)),
         }
     }

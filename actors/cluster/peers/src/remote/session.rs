@@ -35,17 +35,17 @@ impl Drop for StopOnDrop {
     }
 }
 
-/// Dropping it closes the connection.
+/// A `ractor_cluster` session with another node. Dropping it closes the connection.
 pub(super) struct ActorSession {
     session: ActorCell,
-    /// Its sender is dropped when the session ends.
+    /// Becomes true when the session is ready. The sender is dropped when the session ends.
     is_ready: watch::Receiver<bool>,
     closer: Arc<Closer>,
     host: StopOnDrop,
 }
 
 impl ActorSession {
-    /// Returns when each side knows the actors of the other.
+    /// Starts a session, and returns when each side knows the actors of the other.
     pub(super) async fn start(stream: PeerStream, is_server: bool) -> io::Result<Self> {
         let (ready, mut is_ready) = watch::channel(false);
         let (host, _) = Actor::spawn(None, SessionHost, ready)
@@ -105,7 +105,7 @@ fn empty_name<A, B, C, D, Name: Default, F>(_: fn(A, B, C, D, Name, F) -> NodeSe
     Name::default()
 }
 
-/// The parent of one session. Each ends with the other.
+/// The parent actor of one session. When either of the two ends, so does the other.
 struct SessionHost;
 
 impl Actor for SessionHost {
