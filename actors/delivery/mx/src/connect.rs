@@ -28,24 +28,24 @@ use crate::{
     token::AccessTokens,
 };
 
-/// After this time, no further address is tried: the next attempt begins with others.
+/// The time limit for one delivery attempt. After it, no further address is tried; the next attempt begins with other addresses.
 const ATTEMPT_TIME: Duration = Duration::from_secs(600);
 /// The port of the web servers that have MTA-STS policies.
 const HTTPS_PORT: u16 = 443;
 
-/// What all attempts share.
+/// The resolvers, caches and TLS client that all outgoing connections share.
 pub struct Connector {
-    /// For domains. It validates.
+    /// The resolver for recipient domains. It validates DNSSEC.
     pub dns: Resolver,
-    /// For smart hosts, which may be in a private zone: does not validate.
+    /// The resolver for smart hosts. It does not validate DNSSEC, because they may be in a private zone.
     pub private_dns: Resolver,
-    /// Policies of domains.
+    /// The cache of the domains' MTA-STS policies.
     pub mta_sts: MtaSts,
-    /// For log-ins to smart hosts.
+    /// The OAuth access tokens for logins to smart hosts.
     pub tokens: AccessTokens,
-    /// For reports to domains about TLS.
+    /// The counts for TLS reports (TLS-RPT) to other domains.
     pub tls_results: TlsResults,
-    /// For the handshake after STARTTLS.
+    /// The TLS client for the handshake after STARTTLS.
     pub tls: TlsClient,
     /// Whether DNSSEC is used, once that is settled: when valid signatures have arrived, or by `outbound.dnssec`.
     pub has_signatures: OnceCell<bool>,
@@ -68,9 +68,9 @@ pub enum ServerChoice {
     Domain(DomainName),
     /// To a configured server, whatever the domain.
     SmartHost {
-        /// A name or an address.
+        /// The smart host's name or IP address.
         host: ServerName<'static>,
-        /// 25, 465 or 587.
+        /// The smart host's port, usually 25, 465 or 587.
         port: u16,
     },
     /// To a server on this machine, through its Unix socket.
@@ -84,13 +84,13 @@ pub struct AttemptSettings {
     pub rules: RouteRules,
     /// The port of mail servers: 25, except in tests.
     pub port: u16,
-    /// The addresses of this machine to connect from. With only one, addresses of the other IP version are not reached.
+    /// The source addresses to connect from. If only one is given, servers are not reached over the other IP version.
     pub sources: Vec<IpAddr>,
     /// What is required of TLS if the domain itself requires less.
     pub tls: TlsRequired,
     /// Whether DANE and MTA-STS of the domain are ignored.
     pub ignores_policies: bool,
-    /// Whether mail is returned if this attempt fails: then a newer MTA-STS policy is looked for.
+    /// Whether this is the last attempt before the mail bounces. A newer MTA-STS policy is then looked for.
     pub is_last: bool,
 }
 
@@ -98,9 +98,9 @@ pub struct AttemptSettings {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {why}", self.shown())]
 pub struct HostFailure {
-    /// The server.
+    /// The name of the server that could not be used.
     pub host: ServerName<'static>,
-    /// Its address, if it had been chosen.
+    /// The server's IP address, if one had been chosen.
     pub address: Option<IpAddr>,
     /// What happened.
     pub why: HostError,
@@ -114,19 +114,19 @@ impl HostFailure {
     }
 }
 
-/// What happened to a server.
+/// The reason why a mail server could not be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HostError {
-    /// Its addresses are unknown.
+    /// The DNS lookup of the server's addresses has failed.
     #[error(transparent)]
     Dns(#[from] DnsError),
-    /// It does not accept connections.
+    /// The server does not accept connections.
     #[error("cannot connect: {0}")]
     Connect(Box<str>),
-    /// It cannot meet what is required of TLS, or what that is cannot be found out.
+    /// The server cannot meet the TLS requirement, or the requirement cannot be determined.
     #[error(transparent)]
     Tls(#[from] TlsFailure),
-    /// It does not take mail now. To be used by the caller, who speaks SMTP.
+    /// The server does not accept mail now. The SMTP client sets this error, not this crate.
     #[error("{0}")]
     Smtp(Box<str>),
 }
@@ -136,32 +136,33 @@ pub enum HostError {
 pub struct OpenSocket {
     /// The connection.
     pub stream: Socket,
-    /// The server.
+    /// The name of the server that the socket is connected to.
     pub host: ServerName<'static>,
-    /// To connect again with [`ConnectAttempt::dial`], when a server closes the connection after a failed handshake.
+    /// The server's address, for connecting again with [`ConnectAttempt::dial`], when a server closes the connection after a failed
+    /// handshake.
     pub address: SocketAddr,
-    /// What TLS must prove.
+    /// What the TLS handshake must prove about this server.
     pub tls: TlsRequirement,
 }
 
 /// Tries the servers of a destination.
 pub struct ConnectAttempt<'a> {
     dns: &'a Resolver,
-    /// Why servers could not be used. The caller may add those with which SMTP failed.
+    /// Why servers could not be used. The caller may add servers with which the SMTP dialogue failed.
     pub failures: Vec<HostFailure>,
     mta_sts: StsLookup,
     hosts: VecDeque<MxHost>,
     current: Option<CurrentHost>,
     results: &'a TlsResults,
-    /// The domain, unless it is a smart host.
+    /// The recipient domain; `None` if the destination is a smart host.
     domain: Option<DomainName>,
     /// The domain, if DNSSEC proves which servers it has.
     proven_domain: Option<ServerName<'static>>,
-    /// With the port of the smart host, if it is one.
+    /// The settings of this attempt. For a smart host, they contain its port.
     settings: AttemptSettings,
     socket: Option<PathBuf>,
     edges: Option<Edges>,
-    /// Since the first connection.
+    /// The deadline of the attempt, which is set at the first connection.
     until: Option<Instant>,
 }
 
@@ -174,7 +175,7 @@ struct CurrentHost {
 }
 
 impl Connector {
-    /// Trusts the authorities that browsers trust.
+    /// Makes a connector that trusts the certificate authorities that browsers trust.
     ///
     /// # Errors
     /// [`DnsError::NoServer`] if `/etc/resolv.conf` is needed, and cannot be read.
@@ -182,10 +183,10 @@ impl Connector {
         Self::with_tls(node, dns, TlsClient::new(public_roots()))
     }
 
-    /// Trusts the authorities of this client.
+    /// Makes a connector that trusts the certificate authorities of this TLS client.
     ///
     /// # Errors
-    /// As [`Self::new`].
+    /// Fails for the same reason as [`Self::new`].
     pub fn with_tls(node: &Node, dns: &DnsSettings, tls: TlsClient) -> Result<Self, DnsError> {
         let private_dns = Resolver::new(dns, false)?;
         Ok(Self {
@@ -202,7 +203,7 @@ impl Connector {
     /// Sends the file of a report about TLS to a web server. RFC 8460 §5.2
     ///
     /// # Errors
-    /// Why the web server has not taken it.
+    /// Fails if the web server cannot be reached, or does not accept the report.
     pub async fn upload_report(&self, url: &HttpsUrl, file: Vec<u8>) -> Result<(), String> {
         let https = HttpsClient {
             dns: &self.private_dns,
@@ -225,7 +226,7 @@ impl Connector {
     pub async fn domain_dns(&self, is_private: bool) -> Result<&Resolver, DnsError> {
         if !self.has_signatures.initialized() {
             match self.dns.check_signatures().await {
-                // Another attempt may have been faster.
+                // The error is ignored: another attempt may have set the value first.
                 Ok(true) => drop(self.has_signatures.set(true)),
                 Ok(false) => {}
                 Err(DnsError::Refused(_)) if is_private => {}
@@ -264,7 +265,7 @@ impl Connector {
     /// Finds the servers of a destination.
     ///
     /// # Errors
-    /// [`RouteError`] if there are none. Its status tells whether that is permanent.
+    /// Fails with [`RouteError`] if the destination has no usable server. The error's status tells whether that is permanent.
     pub async fn attempt(
         &self,
         to: &ServerChoice,
@@ -426,7 +427,7 @@ impl ConnectAttempt<'_> {
         self.hosts.extend(last);
     }
 
-    /// The best server and what TLS must prove for it: there may be a connection to it already.
+    /// The most preferred server, and what TLS must prove for it. The caller may already have a connection to that server.
     pub async fn best(&mut self) -> Option<(&ServerName<'static>, &TlsRequirement)> {
         while self.current.is_none() {
             let host = self.hosts.pop_front()?;
@@ -440,10 +441,10 @@ impl ConnectAttempt<'_> {
         self.edges = Some(edges.clone());
     }
 
-    /// Connects to one address, on the way that this attempt takes.
+    /// Connects to one address: through an edge if this attempt uses edges, and otherwise directly.
     ///
     /// # Errors
-    /// Why it was not reached.
+    /// Fails if the connection cannot be made.
     pub async fn dial(&self, to: SocketAddr) -> io::Result<Socket> {
         match &self.edges {
             Some(edges) => edges.dial(to, &self.settings.sources).await,
@@ -543,7 +544,8 @@ impl ConnectAttempt<'_> {
             tls.policy = TlsPolicy::MtaSts;
             let is_allowed = policy.allows(&host.name.to_str());
             if policy.mode == StsMode::Enforce {
-                // TLSA records do not help if an attacker may have chosen the host.
+                // DANE replaces MTA-STS only if DNSSEC proves the MX record: TLSA records do not help if an attacker may have
+                // chosen the host.
                 let is_replaced =
                     self.proven_domain.is_some() && tlsa.as_ref().is_some_and(|tlsa| !tlsa.usable.is_empty());
                 if !is_allowed && !is_replaced {
@@ -563,7 +565,7 @@ impl ConnectAttempt<'_> {
                     tls.policy = TlsPolicy::Dane;
                 }
             }
-            // Replaces MTA-STS, which must not excuse a failure of DANE (RFC 8461 §2).
+            // DANE replaces MTA-STS, which must not excuse a failure of DANE (RFC 8461 §2).
             Some(tlsa) => {
                 tls.policy = TlsPolicy::Dane;
                 tls.level = TlsRequired::Verified;

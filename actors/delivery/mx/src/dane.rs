@@ -10,23 +10,24 @@ use rustls::pki_types::ServerName;
 
 use crate::route::MxHost;
 
-/// TLSA records of a host that are used. Each may cost a hash of every certificate.
+/// The most TLSA records of a host that are used. Each may cost a hash of every certificate.
 const MAX_RECORDS: usize = 32;
 
 /// The TLSA records of a host.
 pub(crate) struct Tlsa {
-    /// The name that has them: that of the host or, if it is an alias, of its target (§2.2.2).
+    /// The TLSA base domain: the host's name or, if that is an alias, the name of its target (RFC 7672 §2.2.2).
     pub(crate) base: ServerName<'static>,
-    /// Those that say something to SMTP. If there are none, TLS is required, but no certificate (§2.2).
+    /// The records that are usable for SMTP. If there are none, TLS is required, but the certificate is not checked (RFC 7672
+    /// §2.2).
     pub(crate) usable: Vec<TLSA>,
 }
 
 /// Looks up the TLSA records of a host. `None` if it does not use DANE.
 ///
-/// Only hosts whose addresses are secure are asked: the DNS servers of many others do not answer such queries (§2.2.2).
+/// Only hosts whose addresses are signed with DNSSEC are asked: the DNS servers of many others do not answer such queries (§2.2.2).
 ///
 /// # Errors
-/// [`DnsError`]: the host must not be used, since an attacker can suppress the answer.
+/// Fails with [`DnsError`] if the lookup fails. The host must then not be used, since an attacker can suppress the answer.
 pub(crate) async fn look_up(dns: &Resolver, host: &MxHost, port: u16) -> Result<Option<Tlsa>, DnsError> {
     if !host.is_secure {
         return Ok(None);

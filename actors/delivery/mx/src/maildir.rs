@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use message::EmailAddress;
 
-/// The group may read the mail, so that the other software can have its own user.
+/// The file mode of messages. The group has access, so that the software that reads the Maildir can run as another user.
 const MODE: u32 = 0o660;
 
 /// The Maildir of an address. All its functions block.
@@ -22,11 +22,11 @@ impl Maildir {
     /// of the address in lower case, without a tag.
     ///
     /// # Errors
-    /// If its parent directory is missing, too: it may not be mounted.
+    /// Fails if the Maildir's parent directory is missing, too, because its file system may not be mounted.
     pub fn find(template: &Path, address: &EmailAddress) -> io::Result<Option<Self>> {
         let key = address.base().lookup_key();
         let (user, domain) = key.rsplit_once('@').unwrap_or_default();
-        // It would lead to another directory.
+        // Such a user name would lead out of the intended directory.
         if user.is_empty() || user.starts_with('.') || user.contains(['/', '\0']) {
             return Ok(None);
         }
@@ -42,21 +42,22 @@ impl Maildir {
         }
     }
 
-    /// Its path.
+    /// The directory of the Maildir.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.0
     }
 
-    /// Adds a message, with LF as line end. Repeating it with the same name does no harm, unless the message has been renamed more
-    /// than once.
+    /// Adds a message, with LF as line end. Repeating the call with the same name does no harm, unless the message has been renamed
+    /// more than once.
     ///
     /// # Errors
-    /// Those of the file system and of `text`. The message is not visible then.
+    /// Fails if the file system or reading `text` fails. The message is then not visible in the Maildir.
     pub fn add(&self, name: &str, text: impl Iterator<Item = io::Result<Bytes>>) -> io::Result<()> {
         Self::create(self.0.clone())?;
         let [new, cur] = ["new", "cur"].map(|folder| self.0.join(folder));
-        // What mail programs call it when they have found it, and when it was read.
+        // Look for an earlier delivery under the names that mail clients give a message once they have found it, and once it was
+        // read.
         if [":2,", ":2,S"]
             .iter()
             .any(|flags| cur.join(format!("{name}{flags}")).exists())
@@ -77,7 +78,7 @@ impl Maildir {
     /// Creates the directories of a Maildir that are missing.
     ///
     /// # Errors
-    /// Those of the file system.
+    /// Fails if a directory cannot be created.
     pub fn create(path: PathBuf) -> io::Result<Self> {
         for folder in ["tmp", "new", "cur"].map(|folder| path.join(folder)) {
             if !folder.is_dir() {
@@ -89,10 +90,10 @@ impl Maildir {
     }
 }
 
-/// Writes and syncs a file under one name, and then gives it the other. The caller syncs the directory.
+/// Writes and syncs a file as `unfinished`, and then renames it to `finished`. The caller syncs the directory.
 ///
 /// # Errors
-/// Those of the file system and of `fill`.
+/// Fails if the file system or `fill` fails.
 pub fn write_file(
     unfinished: &Path,
     finished: &Path,

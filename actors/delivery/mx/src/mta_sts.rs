@@ -19,11 +19,11 @@ use store::{
 };
 use tokio::sync::OnceCell;
 
-/// Patterns of hosts in a policy. Providers have up to ten.
+/// The most MX patterns in an MTA-STS policy. Providers have up to ten.
 const MAX_PATTERNS: usize = 64;
 /// The longest time that a policy is kept: a year. RFC 8461 §3.2
 const MAX_AGE: u32 = 31_557_600;
-/// Policies that are kept. If there are more, the one that was fetched first is fetched again when it is needed.
+/// The most MTA-STS policies in the cache. Above this, the oldest is evicted, and fetched again when it is needed.
 const MAX_KEPT: usize = 4096;
 /// After a failure, the policy is not asked for again within this time. RFC 8461 §3.3
 const RETRY_TIME: Duration = Duration::from_secs(300);
@@ -32,24 +32,24 @@ const PATH: &str = "/.well-known/mta-sts.txt";
 /// What the sender does with a host that breaks the policy. RFC 8461 §5
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StsMode {
-    /// Does not send to it.
+    /// Mail is not sent to such a host.
     Enforce,
-    /// Sends, and reports it.
+    /// Mail is sent to such a host, and the failure is reported.
     Testing,
-    /// Sends: the domain has no policy any more.
+    /// Mail is sent to any host, because the domain has withdrawn its policy.
     None,
 }
 
 /// The policy of a domain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StsPolicy {
-    /// The id in DNS when it was fetched. Another one announces a new policy.
+    /// The policy id that DNS had when the policy was fetched. A different id announces a new policy.
     pub id: Box<str>,
-    /// When it was fetched.
+    /// When the policy was fetched.
     pub fetched: Timestamp,
-    /// For how many seconds it is valid.
+    /// For how many seconds the policy is valid.
     pub max_age: u32,
-    /// What happens to other hosts.
+    /// What happens to mail for hosts that break the policy.
     pub mode: StsMode,
     /// The names of the mail servers in lower case; the first label may be `*`.
     pub hosts: Vec<Box<str>>,
@@ -112,7 +112,7 @@ impl StsPolicy {
         now.since(self.fetched) >= Duration::from_secs(self.max_age.into())
     }
 
-    /// How long after it was fetched the policy is fetched again.
+    /// The age at which the policy is fetched again: half of its `max_age`.
     fn renewal_time(&self) -> Duration {
         Duration::from_secs((self.max_age / 2).into())
     }
@@ -123,7 +123,7 @@ impl StsPolicy {
 pub struct StsLookup {
     /// The policy in force.
     pub policy: Option<Arc<StsPolicy>>,
-    /// Why a policy that the domain announces could not be fetched. Mail is sent by the policy before, or without one.
+    /// Why a policy that the domain announces could not be fetched. Mail is sent under the previous policy, or without one.
     pub failure: Option<TlsFailure>,
 }
 
@@ -132,7 +132,7 @@ pub struct MtaSts {
     node: Node,
     tls: TlsClient,
     port: u16,
-    /// Those in the store.
+    /// The cached policies, which are loaded from the store at their first use.
     kept: OnceCell<Mutex<Policies>>,
     failures: Mutex<HashMap<DomainName, LastFailure>>,
 }
@@ -143,7 +143,7 @@ type Policies = HashMap<DomainName, Arc<StsPolicy>>;
 type LastFailure = (Timestamp, Box<str>, TlsFailure);
 
 impl MtaSts {
-    /// The port is 443, except in tests.
+    /// Makes an empty cache of policies. `port` is the HTTPS port, which is 443 except in tests.
     #[must_use]
     pub fn new(node: Node, tls: TlsClient, port: u16) -> Self {
         Self {
@@ -188,8 +188,8 @@ impl MtaSts {
 
     /// Finds the policy of a domain.
     ///
-    /// With `is_last`, what DNS said before is not trusted: before mail is returned because of a policy, a newer one must be
-    /// looked for (RFC 8461 §5.1).
+    /// With `is_last`, the DNS cache is bypassed: before mail bounces because of a policy, a newer policy must be looked for (RFC
+    /// 8461 §5.1).
     pub async fn look_up(
         &self,
         dns: &Resolver,
@@ -210,7 +210,7 @@ impl MtaSts {
         let Some(id) = id else {
             return unchanged(None);
         };
-        // It is renewed before it expires, so that an attacker cannot wait for that.
+        // A policy is fetched again before it expires, so that an attacker cannot wait for its expiry.
         if let Some(policy) = &kept
             && policy.id == id
             && !is_due(policy.fetched + policy.renewal_time(), policy.renewal_time(), now)
@@ -288,7 +288,7 @@ impl MtaSts {
             let why = format!("the web server replied {}", response.status());
             return Err(TlsFailure::PolicyUnavailable(why.into()));
         }
-        // Some web servers let users upload images and pages under any name.
+        // Require `text/plain`, because some web servers let users upload images and pages under any name.
         let kind = response.headers().get(header::CONTENT_TYPE);
         if !kind.is_some_and(|kind| kind.as_bytes().to_ascii_lowercase().starts_with(b"text/plain")) {
             return Err(TlsFailure::PolicyMalformed("it is not plain text"));

@@ -9,12 +9,12 @@ use net::{DnsAnswer, DnsError, Mx, Resolver, is_public};
 use rand::seq::SliceRandom as _;
 use rustls::pki_types::ServerName;
 
-/// Mail servers of a domain that are tried.
+/// The most mail servers of a domain that are tried.
 pub(crate) const MAX_HOSTS: usize = 16;
-/// Addresses of a mail server that are tried.
+/// The most addresses of one mail server that are tried.
 pub(crate) const MAX_ADDRESSES: usize = 8;
 
-/// What decides about a route beside DNS.
+/// The settings that, besides DNS, decide which mail servers are used.
 #[derive(Clone, Debug)]
 pub struct RouteRules {
     /// The names of this server, to find loops.
@@ -40,9 +40,9 @@ impl RouteRules {
 pub(crate) struct MxHost {
     /// The name in the MX record.
     pub(crate) name: ServerName<'static>,
-    /// The name that has the addresses, if the first is an alias.
+    /// The name that has the addresses, if the name in the MX record is an alias (CNAME).
     pub(crate) alias_of: Option<ServerName<'static>>,
-    /// At least one.
+    /// The server's IP addresses. There is at least one.
     pub(crate) addresses: Vec<IpAddr>,
     /// Whether DNSSEC proves the addresses.
     pub(crate) is_secure: bool,
@@ -57,7 +57,7 @@ impl MxHost {
 /// The mail servers of a domain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MxRoute {
-    /// In the order in which they are tried; at least one.
+    /// The mail servers in the order in which they are tried. There is at least one.
     pub(crate) hosts: Vec<MxHost>,
     /// Whether DNSSEC proves that these are the servers of the domain.
     pub(crate) is_secure: bool,
@@ -71,13 +71,13 @@ pub enum RouteError {
     /// The domain does not exist.
     #[error("the domain does not exist")]
     NoDomain,
-    /// The domain says so with a null MX record (RFC 7505).
+    /// The domain accepts no mail, and says so with a null MX record (RFC 7505).
     #[error("the domain does not accept mail")]
     NullMx,
-    /// None of its mail servers has an address.
+    /// None of the domain's mail servers has an address.
     #[error("the domain has no mail server with an address")]
     NoAddress,
-    /// Its mail servers have only loopback addresses, by which parked domains say that they want no mail.
+    /// The domain's mail servers have only loopback addresses, by which parked domains say that they want no mail.
     #[error("the mail servers of the domain have no public address")]
     NoPublicAddress,
     /// The MX records lead here, but the domain is not set up here.
@@ -86,7 +86,7 @@ pub enum RouteError {
     /// DNS does not work for the domain at the moment.
     #[error(transparent)]
     Dns(#[from] DnsError),
-    /// Its mail servers are in a private network, or a DNS filter has replaced their addresses.
+    /// The domain's mail servers are in a private network, or a DNS filter has replaced their addresses.
     #[error(
         "the mail servers of the domain have no public address; a route or outbound.allow_private lets mail go there"
     )]
@@ -94,8 +94,8 @@ pub enum RouteError {
 }
 
 impl RouteError {
-    /// The enhanced status code (RFC 3463). Those that begin with 5 are permanent: only what the domain itself says is.
-    /// Mail waits for what the configuration of this server can mend.
+    /// The enhanced status code (RFC 3463). An error is permanent (class 5) only if the domain's own DNS says so. If this server's
+    /// configuration could fix the cause, mail waits.
     #[must_use]
     pub const fn status(&self) -> EnhancedCode {
         match self {
@@ -124,7 +124,7 @@ pub(crate) async fn find(
     }
     let (mut records, mut is_secure) = (answer.records, answer.is_secure);
     if records.is_empty() {
-        // The domain itself is its mail server, which needs no proof.
+        // Without MX records, the domain itself is its mail server (implicit MX), which needs no DNSSEC proof.
         let host = domain.as_str().into();
         records.push(Mx { preference: 0, host });
         is_secure = true;
@@ -145,7 +145,7 @@ pub(crate) async fn find(
 fn in_order(mut records: Vec<Mx>) -> Vec<(u16, ServerName<'static>)> {
     records.shuffle(&mut rand::rng());
     records.sort_by_key(|mx| mx.preference);
-    // Some domains have the address of their mail server here. That is wrong, but other servers deliver there.
+    // Some domains have an IP address in their MX record. That is invalid, but other servers deliver there.
     let hosts = records.into_iter().filter_map(|mx| {
         let host = ServerName::try_from(String::from(mx.host)).ok()?;
         Some((mx.preference, host))
@@ -153,7 +153,7 @@ fn in_order(mut records: Vec<Mx>) -> Vec<(u16, ServerName<'static>)> {
     hosts.take(MAX_HOSTS).collect()
 }
 
-/// A mail server of the domain, before the choice.
+/// A mail server of the domain, before unusable servers are filtered out.
 struct Candidate {
     preference: u16,
     name: ServerName<'static>,
@@ -183,7 +183,7 @@ async fn resolve(dns: &Resolver, hosts: Vec<(u16, ServerName<'static>)>) -> Vec<
 
 type Choice = (Vec<MxHost>, Vec<(ServerName<'static>, DnsError)>);
 
-/// Drops this server with all that are not preferred to it, and addresses that must not be used.
+/// Drops this server and all MX hosts that are not preferred to it, to avoid loops. Also drops addresses that must not be used.
 fn choose(mut candidates: Vec<Candidate>, rules: &RouteRules) -> Result<Choice, RouteError> {
     let own = candidates
         .iter()

@@ -10,12 +10,12 @@ use store::record::outbound::{FailureCount, PolicyCounts, TlsCounts};
 
 use crate::mta_sts::{StsMode, StsPolicy};
 
-/// Domains that are counted at once.
+/// The most domains for which TLS results are counted at once.
 const MAX_DOMAINS: usize = 10_000;
-/// Policies of a domain, and failures of a policy, that are told apart on one day.
+/// The most distinct policies of a domain, and distinct failures of a policy, that are counted on one day.
 const MAX_KINDS: usize = 64;
 
-/// What was counted since it was taken last.
+/// The TLS results that were counted since the last call of [`Self::take`].
 #[derive(Debug, Default)]
 pub struct TlsResults(Mutex<HashMap<DomainName, TlsCounts>>);
 
@@ -109,18 +109,18 @@ pub struct ReportHeader<'r> {
     pub contact: &'r str,
     /// When the day began.
     pub begin: Timestamp,
-    /// When it ended.
+    /// When the reported day ended.
     pub end: Timestamp,
 }
 
 impl ReportHeader<'_> {
-    /// Its id, which is the same if it is sent again.
+    /// The report's id, which stays the same if the report is sent again.
     #[must_use]
     pub fn id(&self) -> String {
         format!("{}.{}@{}", self.begin.as_secs(), self.domain, self.submitter)
     }
 
-    /// The name of its file, whose format is `json` or `xml`. RFC 8460 §5.1
+    /// The name of the report's file, whose format is `json` or `xml`. RFC 8460 §5.1
     #[must_use]
     pub fn file_name(&self, format: &str) -> String {
         let (begin, end) = (self.begin.as_secs(), self.end.as_secs());

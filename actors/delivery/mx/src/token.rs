@@ -1,7 +1,7 @@
 //! Access tokens of OAuth 2.0 (RFC 6749), with which smart hosts are used instead of passwords.
 //!
-//! Some servers replace the refresh token with each use: the newest is saved before its access token is used. It is encrypted
-//! with the first one, which only the configuration refers to, so that backups do not reveal it.
+//! Some servers replace the refresh token with each use: the newest is saved before its access token is used. It is encrypted with
+//! the first refresh token, which only the configuration refers to, so that backups do not reveal it.
 //!
 //! An account makes one request at a time, because a server may revoke all tokens when an old one is used again.
 
@@ -26,29 +26,30 @@ use store::{
 };
 use tokio::sync::Mutex as AsyncMutex;
 
-/// How long an access token is used if the server does not say it.
+/// The lifetime of an access token, in seconds, if the OAuth server states none.
 const USUAL_LIFE: u64 = 300;
-/// The longest life that is believed, in seconds.
+/// The longest token lifetime that is honoured, in seconds.
 const MAX_LIFE: u64 = 24 * 60 * 60;
-/// A token that ends so soon is not used any more.
+/// A token that expires within this time is not used any more.
 const MARGIN: Duration = Duration::from_secs(60);
-/// Characters of an error that are repeated.
+/// The most characters of the OAuth server's error that are quoted.
 const MAX_ERROR: usize = 200;
-/// The beginning of a saved token that is encrypted, which no token has (RFC 6749 §A.17). Earlier versions did not encrypt.
+/// The marker at the start of a saved token that is encrypted. No token begins with it (RFC 6749 §A.17). Earlier versions did not
+/// encrypt.
 const ENCRYPTED: char = '\0';
 
 /// Where access tokens come from.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TokenSource {
-    /// The address that issues them.
+    /// The URL of the OAuth token endpoint.
     pub url: HttpsUrl,
-    /// The id of this application there.
+    /// This application's client id at the OAuth server.
     pub client_id: String,
-    /// Its secret.
+    /// This application's client secret at the OAuth server.
     pub client_secret: Option<SecretReference>,
     /// The first refresh token. Without one the application logs in as itself. RFC 6749 §4.4
     pub refresh_token: Option<SecretReference>,
-    /// What the tokens are for.
+    /// The OAuth scope that is requested for the tokens.
     pub scope: Option<String>,
 }
 
@@ -81,7 +82,7 @@ struct TokenResponse {
 }
 
 impl TokenResponse {
-    /// In seconds. Version 1 of the endpoint of Microsoft Entra writes the number as a string.
+    /// The token's lifetime in seconds. Version 1 of the endpoint of Microsoft Entra writes the number as a string.
     fn life(&self) -> u64 {
         let written = || self.expires_in.as_str()?.parse().ok();
         let seconds = self.expires_in.as_f64().or_else(written);
@@ -103,7 +104,7 @@ impl AccessTokens {
     /// A valid token.
     ///
     /// # Errors
-    /// Why there is none.
+    /// Fails with the reason why no access token could be obtained.
     pub async fn get(&self, source: &TokenSource) -> Result<Secret, String> {
         let mut slot = self.slot(source).lock_owned().await;
         let now = self.node.clock.steady();
@@ -141,7 +142,8 @@ impl AccessTokens {
         };
         let first = source.refresh_token.as_ref().map(read).transpose()?;
         let client_secret = source.client_secret.as_ref().map(read).transpose()?;
-        // A token that an administrator replaces has another name, so that the saved one is not used any more.
+        // The saved token's name depends on the configured token. So when an administrator replaces that token, the saved one is no
+        // longer used.
         let name = first.as_ref().map(|first| {
             let parts = [source.url.to_string(), source.client_id.clone(), first.clone()];
             HEXLOWER.encode(digest::digest(&digest::SHA256, parts.join("\n").as_bytes()).as_ref())

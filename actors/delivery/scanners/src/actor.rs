@@ -88,7 +88,7 @@ impl Actor for ScannerClient {
         Ok(())
     }
 
-    /// `today` reads "failure".
+    /// The command `today` reads the field "failure" of this inspection.
     fn inspect(state: &State) -> Inspection {
         let ScanService {
             settings,

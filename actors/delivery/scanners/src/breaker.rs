@@ -1,6 +1,6 @@
-//! The circuit breaker of a scanner: messages do not wait for one that keeps failing.
+//! The circuit breaker of a scanner: messages do not wait for a scanner that keeps failing.
 //!
-//! An error that a scanner reports about one message must not open it, or a few such messages would stop all mail.
+//! An error that a scanner reports about one message must not open the breaker, or a few such messages would stop all mail.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use crate::ScanError;
 
 /// Failures in a row that open the breaker.
 pub(crate) const MAX_FAILURES: u32 = 5;
-/// While it is open, one message in this time tests the scanner.
+/// While the breaker is open, one message is let through at this interval to test the scanner.
 const PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct CircuitBreaker {
     failures: u32,
-    /// The time of the next test, while it is open.
+    /// The time of the next test, while the breaker is open.
     open: Option<(Instant, GaugeShare)>,
     /// Why the last scan has failed, if it has.
     pub(crate) failure: Option<String>,

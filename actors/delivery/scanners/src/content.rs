@@ -13,7 +13,7 @@ use crate::ScanError;
 /// A change of the header. Fields are complete, with their CRLF.
 #[derive(Debug)]
 pub(crate) enum HeaderEdit {
-    /// Before the field with this index, or at the end.
+    /// Inserts a field before the field with this index, or at the end.
     Insert(usize, Bytes),
     /// Replaces or removes the field with this index among those of a name. If there is none, the new one is appended.
     Replace {
@@ -34,7 +34,7 @@ pub struct ScanContent {
     received: Bytes,
     /// The size of the header in the blob.
     header_octets: u64,
-    /// The empty line, and the body up to `next_chunk`.
+    /// The empty line after the header, and the body up to the chunk `next_chunk`.
     body_start: Bytes,
     next_chunk: u32,
     is_changed: bool,
@@ -68,19 +68,20 @@ impl ScanContent {
         })
     }
 
-    /// Whether it differs from its blob.
+    /// Whether a scanner has changed the message, so that it differs from its stored blob.
     #[must_use]
     pub const fn is_changed(&self) -> bool {
         self.is_changed
     }
 
-    /// How many pieces it has.
+    /// The number of pieces in which [`Self::piece`] returns the message.
     #[must_use]
     pub const fn pieces(&self) -> u32 {
         2 + self.sealed.blob.chunks - self.next_chunk
     }
 
-    /// The first piece is the header, the second begins with the empty line, if there is one. All in order are the message.
+    /// Reads one piece of the message. The first piece is the header, and the second begins with the empty line, if there is one.
+    /// Together the pieces make up the message.
     ///
     /// # Errors
     /// If the store cannot be read.
@@ -105,7 +106,7 @@ impl ScanContent {
         self.sealed.blob.octets - self.header_octets + header as u64
     }
 
-    /// The fields that a milter sees, with their places among all.
+    /// The fields that a milter sees, each with its index among all header fields.
     pub(crate) fn milter_fields(&self) -> impl Iterator<Item = (usize, &Bytes)> {
         self.fields
             .iter()

@@ -3,11 +3,11 @@
 //! An SMTP session gives the complete message to the [`ScannerChain`] of its listener. Each scanner has an actor, which limits
 //! its connections and stops asking it while it fails. The protocols are in `milter` and `requests`; both read a [`ScanContent`].
 //!
-//! An open SMTP connection keeps the list of scanners with which it began; one that a reload has removed counts as failing
+//! An open SMTP connection keeps the list of scanners with which it began; a scanner that a reload has removed counts as failing
 //! there.
 //!
-//! Milters too are asked only at the end of a message. So a slow client occupies no scanner, and the checkpoint of a
-//! session has no state of one.
+//! Milters too are asked only at the end of a message. So a slow client occupies no scanner, and the checkpoint of a session
+//! contains no state of a scanner.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -44,19 +44,19 @@ const ANSWER_MARGIN: Duration = Duration::from_secs(2);
 /// What scanners are told about the session.
 #[derive(Clone, Debug)]
 pub struct ScanEnvelope {
-    /// The message.
+    /// The id of the message that is scanned.
     pub id: MessageId,
     /// The name of this server.
     pub host: String,
     /// The address of the client.
     pub peer: SocketAddr,
-    /// Its reverse name, if that leads back to the address.
+    /// The client's reverse DNS name, if it is forward-confirmed.
     pub peer_name: Option<DomainName>,
-    /// Its name in EHLO.
+    /// The name that the client has given in EHLO.
     pub helo: String,
     /// Version and cipher of TLS.
     pub tls: Option<(String, String)>,
-    /// The name and the SASL mechanism of its log-in.
+    /// The name and the SASL mechanism of the client's login.
     pub login: Option<(String, String)>,
     /// The sender without angle brackets; empty for a bounce.
     pub sender: String,
@@ -69,11 +69,11 @@ pub struct ScanEnvelope {
 /// What the scanners have decided about a message that is not refused. Each text is a line of printable ASCII.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct ScanFindings {
-    /// Why it belongs into Junk.
+    /// The reason why the message belongs in Junk, if it does.
     pub junk: Option<String>,
-    /// Why it is to be held.
+    /// The reason why the message is to be quarantined, if it is.
     pub quarantine: Option<String>,
-    /// Whether it is to be delivered to nobody.
+    /// Whether the message is to be accepted, but delivered to nobody.
     pub is_discarded: bool,
     /// The result of each scanner, for the history of the message.
     pub notes: Vec<String>,
@@ -131,7 +131,7 @@ impl ScannerChain {
     /// Asks one scanner after the other. Each sees the header as those before have changed it.
     ///
     /// # Errors
-    /// The reply that refuses the message.
+    /// Fails with the SMTP reply that refuses the message.
     pub async fn scan(
         &self,
         envelope: ScanEnvelope,

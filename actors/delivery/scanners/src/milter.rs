@@ -1,6 +1,6 @@
 //! The milter protocol, versions 2 to 6, as Postfix speaks it. The whole session is replayed when the message is complete.
 //!
-//! A packet is its length in four octets, a letter, and data, in which texts end with NUL.
+//! A packet is its length in four bytes, a letter, and data, in which texts end with NUL.
 
 use bytes::Bytes;
 use message::{DomainName, field::split_field};
@@ -18,13 +18,13 @@ use crate::{
 const VERSION: u32 = 6;
 /// What a milter may do: SMFIF_ADDHDRS, SMFIF_CHGHDRS and SMFIF_QUARANTINE.
 const ACTIONS: u32 = 0x01 | 0x10 | 0x20;
-/// What it may ask for: all flags up to SMFIP_HDR_LEADSPC, without SMFIP_RCPT_REJ.
+/// The protocol options that a milter may ask for: all flags up to SMFIP_HDR_LEADSPC, without SMFIP_RCPT_REJ.
 const OPTIONS: u32 = 0x1F_F7FF;
 /// SMFIP_HDR_LEADSPC: values of header fields include the space after the colon.
 const LEADING_SPACE: u32 = 0x10_0000;
-/// Octets of data in a packet. libmilter closes the connection after a larger one.
+/// The most bytes of data in a packet. libmilter closes the connection after a larger packet.
 const MAX_DATA: usize = 65_535;
-/// Changes of the header of one message.
+/// The most header changes that a milter may make to one message.
 const MAX_EDITS: usize = 256;
 
 /// A command, the option with which a milter declines it, and the option with which it does not answer it.
@@ -44,11 +44,11 @@ const END: MilterStep = MilterStep(b'E', 0, 0);
 struct MilterSession {
     stream: BufStream<Socket>,
     options: u32,
-    /// Octets that the milter may still send.
+    /// The number of bytes that the milter may still send.
     budget: u64,
     edits: Vec<HeaderEdit>,
     quarantine: Option<String>,
-    /// Once it is known, no further step is sent.
+    /// The milter's decision. Once it is known, no further step is sent.
     decision: Option<ScanDecision>,
 }
 
@@ -86,7 +86,8 @@ pub(crate) async fn scan(
 }
 
 impl MilterSession {
-    /// Some milters name actions that were not offered. That is an error only when they use one.
+    /// Negotiates version, actions and options. Some milters name actions that were not offered. That is an error only when they
+    /// use one.
     async fn negotiate(&mut self) -> Result<(), ScanError> {
         self.send(
             b'O',
@@ -174,7 +175,8 @@ impl MilterSession {
         self.step(END, &[["i", id]], &[]).await
     }
 
-    /// Macros are sent even for a step that the milter has declined: it can read them in a later one.
+    /// Sends one step of the SMTP session. Macros are sent even for a step that the milter has declined: it can read them in a
+    /// later one.
     async fn step(&mut self, step: MilterStep, macros: &[[&str; 2]], data: &[u8]) -> Result<(), ScanError> {
         let MilterStep(letter, declined, unanswered) = step;
         if self.decision.is_some() {
@@ -193,7 +195,7 @@ impl MilterSession {
         Ok(())
     }
 
-    /// `None` if the milter wants the next step.
+    /// Reads the milter's answer to a step; `None` if the milter wants the next step.
     async fn answer(&mut self, step: MilterStep) -> Result<Option<ScanDecision>, ScanError> {
         let decision = loop {
             let (letter, data) = self.receive().await?;
@@ -216,7 +218,7 @@ impl MilterSession {
                 b'y' => {
                     break ScanDecision::Refuse(refusal(&text).ok_or_else(|| ScanError::malformed(&text))?);
                 }
-                // Progress does not extend the time limit.
+                // A progress report from the milter does not extend the timeout.
                 b'p' => {}
                 b'q' if step == END => self.quarantine = Some(text.into_owned()),
                 b'h' | b'i' | b'm' if step == END => {
@@ -238,7 +240,8 @@ impl MilterSession {
         Ok(Some(decision))
     }
 
-    /// Name and value, whose lines are separated by LF. A value that does not fit into a packet is cut.
+    /// Encodes a header field for the milter: its name, and its value, whose lines are separated by LF. A value that does not fit
+    /// into a packet is cut.
     fn encode_field(&self, field: &[u8]) -> Option<Vec<u8>> {
         let (name, mut value) = split_field(field.strip_suffix(b"\r\n").unwrap_or(field))?;
         if self.options & LEADING_SPACE == 0 {
@@ -276,7 +279,8 @@ impl MilterSession {
         })
     }
 
-    /// Every line break becomes a fold, so that a value cannot begin another field or the body.
+    /// Builds a header field from a milter's name and value. Every line break becomes a fold, so that a value cannot begin another
+    /// field or the body.
     fn compose_field(&self, name: &[u8], value: &[u8]) -> Bytes {
         let colon: &[u8] = if self.options & LEADING_SPACE == 0 {
             b": "
@@ -313,7 +317,7 @@ impl MilterSession {
     }
 }
 
-/// Each with NUL at its end, and nowhere else.
+/// Joins texts for a packet. Each text ends with NUL, and contains no other NUL.
 fn texts(texts: &[impl AsRef<[u8]>]) -> Vec<u8> {
     let mut data = Vec::new();
     for text in texts {
@@ -323,7 +327,8 @@ fn texts(texts: &[impl AsRef<[u8]>]) -> Vec<u8> {
     data
 }
 
-/// The first line of a negative reply. 421 would announce the end of the connection, so it becomes 451.
+/// Makes an SMTP reply from the first line of a milter's negative reply. 421 would announce the end of the connection, so it
+/// becomes 451.
 fn refusal(reply: &str) -> Option<SmtpReply> {
     let (code, rest) = reply.lines().next()?.split_at_checked(3)?;
     let code = match code.parse::<u16>().ok()? {

@@ -14,7 +14,7 @@ use crate::{
 };
 
 const SPAM: &str = "Message was classified as spam";
-/// Rules that are named in a result.
+/// The most rules (symbols) of a spam filter that are named in a result.
 const MAX_SYMBOLS: usize = 6;
 
 #[derive(Deserialize)]
@@ -65,7 +65,7 @@ pub(crate) async fn rspamd(
     Ok(ScanVerdict::new(decision, result, &scored(answer.score, names)))
 }
 
-/// With HTTP/1.0 the answer is not chunked, and the server closes the connection.
+/// The HTTP head of a request to rspamd. With HTTP/1.0 the answer is not chunked, and the server closes the connection.
 fn rspamd_head(envelope: &ScanEnvelope, octets: u64) -> String {
     let mut head = format!("POST /checkv2 HTTP/1.0\r\nContent-Length: {octets}\r\n");
     let mut add =
@@ -73,7 +73,7 @@ fn rspamd_head(envelope: &ScanEnvelope, octets: u64) -> String {
     add("Queue-Id", &envelope.id.to_string());
     add("MTA-Name", &envelope.host);
     add("IP", &envelope.peer.ip().to_canonical().to_string());
-    // Without it, rspamd takes the client for one that has no reverse name, and adds to the score.
+    // Without the header `Hostname`, rspamd takes the client for one that has no reverse name, and adds to the score.
     if let Some(name) = &envelope.peer_name {
         add("Hostname", name.as_str());
     }
@@ -103,7 +103,7 @@ pub(crate) async fn spamd(
     );
     let answer = exchange(socket, &head, content, Framing::Shutdown).await?;
     let (head, symbols) = split_answer(&answer, "SPAMD/1.", "0")?;
-    // Spam: True ; 15.0 / 5.0
+    // spamd's result field looks like `Spam: True ; 15.0 / 5.0`.
     let field = head.lines().find_map(|line| line.strip_prefix("Spam:"));
     let mut words = field.unwrap_or_default().split([';', '/']).map(str::trim);
     let (decision, result) = match words.next() {

@@ -8,9 +8,9 @@ use store::record::marks::{ScanMark, ScanResult};
 
 use crate::content::HeaderEdit;
 
-/// Octets of everything that a scanner answers about one message.
+/// The most bytes that a scanner may answer about one message.
 pub(crate) const MAX_ANSWER: u64 = 256 << 10;
-/// Characters of a text of a scanner that are kept.
+/// The most characters that are kept of a scanner's text.
 const MAX_TEXT: usize = 200;
 
 /// Why a scan has no result.
@@ -90,7 +90,7 @@ impl ScanVerdict {
         }
     }
 
-    /// `clamav=virus (Eicar-Signature)`
+    /// The verdict as one line, such as `clamav=virus (Eicar-Signature)`.
     pub(crate) fn note(&self, scanner: &str) -> String {
         ScanMark::new(scanner, self.result, &self.detail).to_string()
     }

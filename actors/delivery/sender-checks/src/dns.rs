@@ -11,7 +11,7 @@ use sender_auth::{Dns, DnsFailure, DnsRecord, DnsRecords, RecordType};
 use telemetry::INBOUND_LOOKUPS_FAILED;
 use tokio::time::{Instant, timeout_at};
 
-/// Lookups of a listener at the same time. Many, because senders can name zones that never answer.
+/// The most DNS lookups of a listener at the same time. The limit is high, because senders can name zones that never answer.
 const MAX_LOOKUPS: usize = 1024;
 /// How long a DNS server may take for a query, as in the C library.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -75,7 +75,7 @@ pub struct SenderDns<'r>(pub &'r Resolver);
 impl Dns for SenderDns<'_> {
     async fn lookup(&self, name: &str, kind: RecordType) -> Result<DnsRecords, DnsFailure> {
         let Ok(labels) = Name::from_labels(name.split('.').map(str::as_bytes)) else {
-            // Such a name cannot exist.
+            // A name that cannot be parsed cannot exist in DNS.
             return Ok(None);
         };
         let kind = match kind {

@@ -10,19 +10,19 @@ use tokio::time::timeout;
 
 use crate::{dns::LazyResolver, reputation::addresses};
 
-/// What is wrong with a list.
+/// What is wrong with a DNS block list or allow list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListFault {
-    /// It has the entry that no list may have, as after its owner has given it up.
+    /// The list has the test entry that no list may have, so it lists everything. That happens when its owner has shut it down.
     ListsEverything,
-    /// It lacks the entry that each list must have.
+    /// The list lacks the test entry that every list must have.
     LacksTestEntry,
-    /// It does not answer, or with an error code.
+    /// The list does not answer, or answers with an error code.
     NoAnswer,
 }
 
 impl ListFault {
-    /// Whether its listings are ignored. Private lists with a weight often have no test entry.
+    /// Whether the list's listings are ignored because of this fault. Private lists with a weight often have no test entry.
     #[must_use]
     pub fn disables(self, list: &DnsList) -> bool {
         self != Self::LacksTestEntry || list.points > 0
@@ -66,7 +66,7 @@ async fn fault(dns: &impl Dns, list: &DnsList) -> Option<ListFault> {
     }
 }
 
-/// The name of an address in a list.
+/// The name under which a DNS list has an IP address, without the list's zone.
 pub(crate) fn entry_of(address: IpAddr) -> String {
     let name = reverse_name(address);
     name.trim_end_matches(".in-addr.arpa")
@@ -74,7 +74,7 @@ pub(crate) fn entry_of(address: IpAddr) -> String {
         .to_owned()
 }
 
-/// Whether a list has an entry. The test entries are looked up only then, because lists limit the number of queries.
+/// Whether a list has an entry. The test entries are looked up only after a hit, because lists limit the number of queries.
 pub(crate) async fn is_listed(dns: &impl Dns, list: &DnsList, entry: &str) -> Result<bool, DnsFailure> {
     let is_wanted =
         |code: &IpAddr| list.codes.is_empty() || list.codes.iter().any(|codes| codes.contains(*code));
@@ -113,8 +113,8 @@ async fn codes(dns: &impl Dns, list: &DnsList, entry: &str) -> Result<Vec<IpAddr
     Ok(codes)
 }
 
-/// Lists answer so when they refuse a resolver or a key. Addresses outside 127.0.0.0/8 come from expired zones, and from resolvers
-/// that redirect unknown names.
+/// Whether a list's answer is an error code instead of a listing. Lists send such codes when they refuse a resolver or a key.
+/// Addresses outside 127.0.0.0/8 come from expired zones, and from resolvers that redirect unknown names.
 const fn is_error_code(code: IpAddr) -> bool {
     match code {
         IpAddr::V4(code) => {

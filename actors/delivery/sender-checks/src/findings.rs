@@ -5,7 +5,7 @@ use sender_auth::{AuthResult, Authentication};
 use store::record::spool::{MAX_VERDICTS, Screening};
 use telemetry::{INBOUND_MESSAGES_JUNKED, INBOUND_MESSAGES_QUARANTINED};
 
-/// Characters of a reason or a note: it fits into a line of a header.
+/// The most characters of a reason or a note, so that it fits into one header line.
 const MAX_REASON: usize = 500;
 
 /// What is stored with a message. Empty if nothing was checked.
@@ -13,7 +13,7 @@ const MAX_REASON: usize = 500;
 pub struct Findings {
     /// Header fields that precede the message.
     pub fields: String,
-    /// Results for its trail.
+    /// The results of the checks, for the message's trail.
     pub notes: Vec<String>,
     screening: Screening,
     /// The domains whose SPF or DKIM has passed, if they were checked.
@@ -28,7 +28,7 @@ impl Findings {
             .filter(|dkim| dkim.outcome == AuthResult::Pass);
         let mut proven = Vec::from_iter(signers.map(|dkim| dkim.domain.to_lowercase()));
         proven.extend((results.spf.outcome == AuthResult::Pass).then(|| results.spf.domain.to_lowercase()));
-        // Nothing proves an author about whom readers disagree.
+        // A DMARC permerror can mean an ambiguous From field. No domain is proven if readers may disagree about the author.
         if results.dmarc.outcome == AuthResult::PermError {
             proven.clear();
         }
@@ -80,7 +80,7 @@ impl Findings {
     }
 }
 
-/// Reasons quote what senders and DNS servers have sent.
+/// Makes a reason printable and short, because reasons quote what senders and DNS servers have sent.
 fn printable(text: &str) -> String {
     let shown = |c| if matches!(c, ' '..='~') { c } else { '?' };
     text.chars().take(MAX_REASON).map(shown).collect()

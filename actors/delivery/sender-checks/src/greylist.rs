@@ -1,8 +1,8 @@
-//! Greylisting (RFC 6647). The list is a hash table of fixed size in the store: it needs no memory and no sweeping, and has no
-//! addresses. A sender that cannot be recorded passes, because it would otherwise be deferred for ever.
+//! Greylisting (RFC 6647). The greylist is a hash table of fixed size in the store: it needs no memory and no sweeping, and stores
+//! no addresses. A sender that cannot be recorded passes, because it would otherwise be deferred for ever.
 //!
-//! A full record evicts nobody. Filling one gains an attacker no more than trying again would, while eviction would let
-//! them delay somebody's mail for ever.
+//! A full bucket evicts no entry. Filling a bucket gains an attacker no more than retrying would, while eviction would let them
+//! delay somebody's mail for ever.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -17,15 +17,16 @@ use telemetry::{INBOUND_GREYLIST_PASSED, INBOUND_GREYLIST_SKIPPED};
 
 /// Entries in each of the 65,536 buckets: a million entries in 16 MB.
 const BUCKET_ENTRIES: usize = 16;
-/// How long a second attempt is waited for.
+/// How long greylisting waits for a sender's second attempt.
 const RETRY_WINDOW: Duration = Duration::from_secs(2 * 24 * 60 * 60);
 /// How long a sender stays known after its last message: enough for monthly mail.
 const KNOWN_FOR: Duration = Duration::from_secs(36 * 24 * 60 * 60);
-/// A known sender is recorded again at most so often.
+/// The entry of a known sender is renewed at most once in this time.
 const RENEWAL: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// What the servers of one provider have in common, which may each make one attempt: the registered domain of their confirmed
-/// reverse names, or else their network. Names that contain the address belong to customers of an access provider.
+/// The key by which greylisting groups the servers of one provider, since each retry may come from another of them: the registered
+/// domain of their confirmed reverse names, or else their network. Names that contain the address belong to customers of an access
+/// provider.
 pub(crate) fn origin(address: IpAddr, name: Option<&str>) -> String {
     let domain = name.and_then(psl2::registrable_domain);
     match address {
@@ -43,7 +44,7 @@ pub(crate) fn origin(address: IpAddr, name: Option<&str>) -> String {
     }
 }
 
-/// An attempt to send mail.
+/// A delivery attempt as greylisting sees it: the client's origin, the sender and the recipient.
 pub(crate) struct Triplet<'a> {
     pub(crate) origin: &'a str,
     pub(crate) sender: Option<&'a EmailAddress>,
@@ -60,7 +61,7 @@ impl Triplet<'_> {
     }
 
     async fn record(&self, node: &Node, delay: Duration, now: Timestamp) -> Result<bool, Problem> {
-        // Without the local part, which mailing lists change with each attempt.
+        // Only the sender's domain counts, because mailing lists change the local part with each attempt.
         let domain = self.sender.map(|sender| sender.domain().to_string());
         let sender = format!("{} {}", self.origin, domain.unwrap_or_default());
         let known = GreylistEntry::read(node, &sender, now).await?;
@@ -111,13 +112,15 @@ impl GreylistEntry {
         })
     }
 
-    /// The time since it was written with this lifetime. One that was written while the clock was ahead does not count.
+    /// The age of the entry, assuming that it was written with this lifetime. `None` if there is no entry, or it was written while
+    /// the clock was ahead.
     fn age(&self, lifetime: Duration) -> Option<Duration> {
         let (_, expires) = self.bucket.entries.iter().find(|(hash, _)| *hash == self.hash)?;
         lifetime.checked_sub(expires.since(self.now))
     }
 
-    /// Of two sessions that write one bucket at the same time, one entry is lost: that sender is deferred once more.
+    /// Saves the entry. If two sessions write one bucket at the same time, one entry is lost, and that sender is deferred once
+    /// more.
     async fn write(mut self, node: &Node, lifetime: Duration) -> Result<(), Problem> {
         self.bucket.entries.retain(|(hash, _)| *hash != self.hash);
         if self.bucket.entries.len() >= BUCKET_ENTRIES {

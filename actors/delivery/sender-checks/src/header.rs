@@ -4,7 +4,7 @@ use bytes::Bytes;
 use message::field::{append_header, split_header};
 use sender_auth::claims_name;
 
-/// The names of the fields of our filters: these, and these followed by a hyphen and more.
+/// The names of the header fields that our filters write. Names that continue with a hyphen, such as `X-Spam-Score`, count too.
 const OWN_FIELDS: [&str; 3] = ["x-angarium", "x-spam", "x-virus"];
 
 /// Holds back the header of a message until it is complete. The caller limits its size and refuses bare line ends.
@@ -15,7 +15,7 @@ pub struct HeaderCleaner {
 }
 
 impl HeaderCleaner {
-    /// Takes the next octets, and returns what is to be stored.
+    /// Takes the next bytes, and returns what is to be stored.
     pub fn feed(&mut self, octets: Bytes, is_last: bool, hostname: &str) -> Bytes {
         if self.is_done {
             return octets;
@@ -31,7 +31,7 @@ impl HeaderCleaner {
             let kept = Vec::from_iter(fields().filter(|field| !is_forged(field, hostname))).concat();
             text.splice(..length, kept);
         }
-        // Such a first line would continue our Received field. RFC 5322 §2.2.3
+        // A first line that begins with white space would continue our Received field. RFC 5322 §2.2.3
         if matches!(text.first(), Some(b' ' | b'\t')) {
             text.splice(..0, *b"X-Malformed:");
         }

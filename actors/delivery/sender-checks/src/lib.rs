@@ -68,7 +68,7 @@ pub struct ClientChecks {
 }
 
 impl ClientChecks {
-    /// The reverse name of the client, if it was looked up and leads back to its address.
+    /// The client's reverse DNS name, if it was looked up and is forward-confirmed.
     #[must_use]
     pub fn verified_name(&self) -> Option<DomainName> {
         self.reputation.name.as_ref()?.parse().ok()
@@ -76,7 +76,7 @@ impl ClientChecks {
 }
 
 impl Screener {
-    /// Opens nothing before the first lookup.
+    /// Makes the checks of a listener. The resolver is opened only at the first lookup.
     #[must_use]
     pub fn new(node: &Node, config: &Config, listener: &Listener, count_dmarc: Option<CountDmarc>) -> Self {
         let mut scanners = listener
@@ -141,14 +141,14 @@ impl Screener {
     /// Applies reputation and greylisting to a recipient.
     ///
     /// # Errors
-    /// The reply to RCPT.
+    /// Fails with the SMTP reply that refuses or defers the recipient.
     pub async fn check_recipient(
         &self,
         client: &ClientChecks,
         tenant: TenantId,
         recipient: &EmailAddress,
     ) -> Result<(), SmtpReply> {
-        // Those who are refused must be able to complain. RFC 5321 §4.5.1
+        // Mail to the postmaster is always accepted, so that refused senders can complain. RFC 5321 §4.5.1
         if recipient.lookup_key().starts_with("postmaster@") {
             return Ok(());
         }
@@ -185,7 +185,7 @@ impl Screener {
         Err(SmtpReply::new("451 4.7.1", "Greylisted, please try again later"))
     }
 
-    /// Reads the message as it arrives, if senders are authenticated.
+    /// A verifier that reads the message as it arrives; `None` if sender authentication is turned off.
     #[must_use]
     pub fn verifier(&self) -> Option<MessageVerifier> {
         self.settings.authentication.then(MessageVerifier::new)
@@ -194,7 +194,7 @@ impl Screener {
     /// Decides about a complete message.
     ///
     /// # Errors
-    /// The reply that refuses it.
+    /// Fails with the SMTP reply that refuses the message.
     pub async fn check_message(
         &self,
         client: &ClientChecks,
@@ -211,7 +211,7 @@ impl Screener {
         findings.notes.extend_from_slice(&client.reputation.notes);
         for failed in client.reputation.failed.iter().filter(|failed| failed.is_certain) {
             match self.action(tenant, failed.action).await? {
-                // Only the postmaster was accepted as a recipient.
+                // A rejected client only gets this far with the postmaster as recipient, so its message is marked as junk instead.
                 InboundAction::Reject => findings.add(InboundAction::Junk, &failed.why),
                 action => findings.add(action, &failed.why),
             }
@@ -270,8 +270,8 @@ const fn address_of(sender: &ReversePath) -> Option<&EmailAddress> {
     }
 }
 
-/// Whether the domain of the return path has authorised the client, or it or a domain above it has signed the message. Any other
-/// signature proves nothing: a forger has a domain, too.
+/// Whether the envelope sender's domain has authorised the client (SPF), or that domain or a parent domain has signed the message
+/// (DKIM). Any other signature proves nothing: a forger has a domain, too.
 fn proves_sender(results: &Authentication, sender: &ReversePath) -> bool {
     let Some(domain) = address_of(sender).and_then(|sender| sender.domain().name()) else {
         return false;

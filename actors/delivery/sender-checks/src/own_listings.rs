@@ -12,7 +12,7 @@ use crate::{
     reputation::addresses,
 };
 
-/// What the lists have answered.
+/// What the DNS block lists have answered about this server's addresses.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct OwnListings {
@@ -22,7 +22,7 @@ pub struct OwnListings {
     pub unchecked: BTreeSet<String>,
 }
 
-/// `None` if there is no such list, or if no mail is sent directly.
+/// Asks the block lists about this server's addresses. `None` if no block list is configured, or if no mail is sent directly.
 pub async fn look_up(config: &Config) -> Option<OwnListings> {
     let lists = Vec::from_iter(
         config
@@ -62,7 +62,8 @@ pub async fn look_up(config: &Config) -> Option<OwnListings> {
     Some(found)
 }
 
-/// Behind NAT, only the name of a source has the address that others see.
+/// The public addresses from which this server sends. Behind NAT, only the host name of a source resolves to the address that
+/// others see.
 async fn own_addresses(
     dns: &impl Dns,
     config: &Config,

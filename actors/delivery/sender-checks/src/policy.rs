@@ -25,12 +25,12 @@ const DEFAULT: &str = "default";
 /// A check that has not passed.
 #[derive(Debug)]
 pub(crate) struct FailedCheck {
-    /// What the section `inbound` wants.
+    /// The action that the configuration section `inbound` sets for this check.
     pub(crate) action: InboundAction,
     /// The enhanced status code without its class.
     status: &'static str,
     pub(crate) why: String,
-    /// False if it may have passed with a working DNS.
+    /// False if the check might have passed with a working DNS.
     pub(crate) is_certain: bool,
 }
 
@@ -56,7 +56,8 @@ impl FailedCheck {
 }
 
 impl Screener {
-    /// The action for a failed check: that of the tenant, or of the listener, or the configured one. Mail that passes needs no read.
+    /// The action for a failed check: that of the tenant, or of the listener, or the configured one. The store is read only for
+    /// mail that has failed a check.
     pub(crate) async fn action(
         &self,
         tenant: TenantId,

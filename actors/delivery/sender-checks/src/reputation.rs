@@ -16,7 +16,7 @@ use crate::{
     policy::FailedCheck,
 };
 
-/// Reverse names of an address that are tried, as in RFC 7208 §4.6.4.
+/// The most reverse DNS names of an address that are tried, as in RFC 7208 §4.6.4.
 const MAX_REVERSE_NAMES: usize = 10;
 
 /// Whether a client passes a check, if that can be found out.
@@ -24,22 +24,23 @@ type Checked = Result<bool, DnsFailure>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Reputation {
-    /// The certain ones first.
+    /// The checks that the client has failed. Certain failures come before those that a DNS error may have caused.
     pub(crate) failed: Vec<FailedCheck>,
-    /// For the trail.
+    /// The results of the checks, for the message's trail.
     pub(crate) notes: Vec<String>,
     /// Whether the allow lists outweigh the block lists.
     pub(crate) is_allowed: bool,
-    /// A reverse name that leads back to the address.
+    /// The client's forward-confirmed reverse DNS name.
     pub(crate) name: Option<String>,
-    /// Whether DNS has said that there is none.
+    /// Whether DNS has confirmed that the client has no reverse name.
     pub(crate) is_unnamed: bool,
-    /// The lists with points that have the client.
+    /// The scoring DNS lists that list the client, each with its points.
     pub(crate) listings: Vec<(String, Points)>,
 }
 
 impl Reputation {
-    /// Makes no lookup for a check that is off. With `wants_name` the reverse name is looked up even if no check needs it.
+    /// Runs the DNS checks of a client. Makes no lookup for a check that is off. With `wants_name` the reverse name is looked up
+    /// even if no check needs it.
     pub(crate) async fn check(
         dns: &impl Dns,
         settings: &InboundConfig,
@@ -177,7 +178,8 @@ async fn confirmed_name(dns: &impl Dns, client: IpAddr) -> Result<Option<String>
     otherwise
 }
 
-/// The name need not lead to the client: that is no reason to refuse mail. RFC 5321 §4.1.4
+/// Whether the client's EHLO name is valid. The name need not resolve to the client's address: a mismatch is no reason to refuse
+/// mail. RFC 5321 §4.1.4
 async fn has_valid_helo(dns: &impl Dns, client: &Client<'_>) -> Checked {
     let name = client.helo.trim_end_matches('.').to_ascii_lowercase();
     if let Some(literal) = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {

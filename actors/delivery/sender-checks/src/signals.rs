@@ -10,27 +10,27 @@ use telemetry::INBOUND_LISTS_FAILED;
 
 use crate::{ClientChecks, Findings, Screener, dns_lists::is_listed};
 
-/// Domains in the links of a message that are looked up in each list.
+/// The most domains from the links of a message that are looked up in each DNS list.
 const MAX_LINKED_SITES: usize = 8;
-/// Recipients that are compared with the message.
+/// The most recipients that are compared with the message.
 const MAX_RECIPIENTS: usize = 10;
 
 /// A complete message with its envelope.
 pub struct ExaminedMail<'a> {
-    /// It has read the whole text.
+    /// The examiner, which has read the whole message.
     pub examiner: Examiner,
     /// The name of the client in EHLO.
     pub helo: &'a str,
-    /// As the client has named them.
+    /// The recipients, as the client has named them.
     pub recipients: Vec<EmailAddress>,
     /// The tenant of the recipients.
     pub tenant: TenantId,
-    /// For its domains and the names of its people.
+    /// The directory, for the tenant's domains and the names of its people.
     pub directory: &'a DirectorySnapshot,
 }
 
 impl Screener {
-    /// Reads the message as it arrives, unless the signals are turned off.
+    /// An examiner that reads the message as it arrives; `None` if the spam signals are turned off.
     #[must_use]
     pub fn examiner(&self) -> Option<Examiner> {
         self.settings.signals.then(Examiner::default)
@@ -41,7 +41,8 @@ impl Screener {
         self.add_known_signals(client, mail, findings).await;
     }
 
-    /// The same. Returns `false` if a signal may be missing, because the author may have the name of somebody who is not loaded yet.
+    /// Like [`Self::add_signals`]. Returns `false` if a signal may be missing, because the author may have the name of somebody who
+    /// is not loaded yet.
     pub async fn add_known_signals(
         &self,
         client: &ClientChecks,
@@ -81,7 +82,7 @@ impl Screener {
                 .is_certain_of_name(mail.tenant, &letter.author.name)
     }
 
-    /// A list that does not answer counts as not listing.
+    /// The DNS lists that list a domain from the message's links, each with its points. A list that does not answer is skipped.
     async fn listings_of_links(&self, letter: &Letter) -> Vec<(String, Points)> {
         let lists = Vec::from_iter(self.lists.iter().filter(|(_, list)| list.links));
         if lists.is_empty() {
@@ -121,7 +122,7 @@ fn add_impersonation(letter: &Letter, mail: &ExaminedMail<'_>, is_checked: bool,
         );
     }
 
-    // Lists and issue trackers pass on what colleagues write, in their names.
+    // Skip the impersonation checks for mailing lists and issue trackers, which pass on what colleagues write under their names.
     if !letter.is_discussion() {
         let is_named = mail.directory.has_person_named(mail.tenant, &letter.author.name);
         report.add_if(is_named && !is_own, Signal::ColleaguesName);

@@ -28,14 +28,14 @@ use super::{
     operations::{check_tenant, find},
 };
 
-/// Attempts of a page if no number is given, and at most.
+/// The default and the maximum number of attempts on a page.
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 1000;
 
-/// Events that one command sends again.
+/// The most events that one `webhook replay` sends again.
 const MAX_REPLAYED: usize = 10_000;
 
-/// Attempts that are read, and events that are queued, at once.
+/// The batch size for reading attempts and for queueing events.
 const PART: usize = 128;
 
 const SENT: &str = "a request cannot be undone";
@@ -169,7 +169,7 @@ pub struct WebhookReplay {
 }
 
 impl WebhookReplay {
-    /// One attempt for each event, the oldest event first. Blocks.
+    /// Selects the attempts to replay: one for each event, the oldest event first. Blocks.
     fn select(&self, view: &View, owner: TenantId, now: Timestamp) -> Result<Vec<Id>, Problem> {
         let lowest_id = |text: &str, field| {
             let time = Timestamp::parse_rfc3339(text).or_else(|| Some(now - config::parse_duration(text)?));

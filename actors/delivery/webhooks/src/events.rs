@@ -36,7 +36,7 @@ impl Word for EventTypes {
     }
 }
 
-/// What somebody with this reach sees of an event; `None` if it is outside.
+/// What somebody with this reach sees of an event; `None` if the event is outside of the reach.
 #[must_use]
 pub fn to_json(event: &Event, reach: &Reach, directory: &DirectorySnapshot) -> Option<Value> {
     if reach.tenant().is_some_and(|tenant| tenant != event.tenant) {
@@ -75,7 +75,8 @@ fn has_account(reach: &Reach, account: AccountId, directory: &DirectorySnapshot)
             .is_some_and(|address| reach.has_address(address))
 }
 
-/// A recipient does not see the others, and a sender not where the message is stored.
+/// The JSON data of an event about a message. A recipient does not see the other recipients, and a sender does not see where the
+/// message is stored.
 fn message_data(
     facts: &MessageFacts,
     reach: &Reach,
@@ -89,7 +90,7 @@ fn message_data(
     if to.is_empty() {
         return None;
     }
-    // An alias is there once for each of its accounts.
+    // An alias is listed once for each of its accounts, so remove the duplicates.
     to.dedup();
     let mut data = Map::new();
     let mut set = |name: &str, value: Value| drop(data.insert(name.to_owned(), value));
@@ -121,7 +122,7 @@ fn message_data(
     if let Some(Settlement::Deferred { next_due, .. }) = &facts.settlement {
         set("next_attempt", next_due.to_string().into());
     }
-    // It may describe an internal error.
+    // The detail is hidden from plain accounts, because it may describe an internal error.
     let detail = facts
         .settlement
         .as_ref()

@@ -116,7 +116,7 @@ pub async fn read(node: &Node, owner: TenantId, id: &str) -> Result<Option<Webho
 /// Adds, changes or deletes a webhook.
 ///
 /// # Errors
-/// When the webhook is not as `before` any more.
+/// Fails if the stored webhook no longer equals `before`.
 pub async fn replace(
     node: &Node,
     owner: TenantId,

@@ -28,10 +28,10 @@ use store::{
 use super::{CONFIGURED, new_secret, new_webhook, replace, shown_secret};
 use crate::events::EventTypes;
 
-/// How long the old secret signs, too.
+/// How long requests are also signed with the old secret after a rotation.
 pub(crate) const ROTATION_TIME: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The webhooks that the caller sees, with their tenants. Those of the server are only for operators.
+/// The webhooks that the caller sees, with their tenants. The webhooks of the server are only for operators.
 fn visible(view: &View) -> Result<Vec<(TenantId, Webhook)>, Problem> {
     let mut all = Vec::new();
     for owner in view
@@ -105,7 +105,7 @@ fn set_url(
     Ok(())
 }
 
-/// Without any, the types stay as they are.
+/// Sets the event types of a webhook. If `types` is empty, they stay as they are.
 fn set_events(webhook: &mut Webhook, types: &[Arg<EventTypes>]) -> Result<(), Problem> {
     let is_wanted = |kind: &EventType| types.iter().any(|types| types.0.0.contains(kind));
     if is_wanted(&EventType::QueueChanged) {
@@ -118,7 +118,7 @@ fn set_events(webhook: &mut Webhook, types: &[Arg<EventTypes>]) -> Result<(), Pr
     Ok(())
 }
 
-/// Whoever decides where texts are sent can read them.
+/// Refuses a webhook with message texts unless the caller may read mail: whoever chooses the URL can read the texts.
 fn check_text(call: &Call, webhook: &Webhook) -> Result<(), Problem> {
     match webhook.has_text && !call.caller.scopes.has(Scope::MailRead) {
         true => Err(Problem::not_allowed(
@@ -129,8 +129,7 @@ fn check_text(call: &Call, webhook: &Webhook) -> Result<(), Problem> {
     }
 }
 
-/// What the audit log says of a webhook. The path of its URL may be a secret.
-/// Names a webhook in the description of a change.
+/// Names a webhook for the audit log, by its id and host. The path of its URL is left out, because it may be a secret.
 #[must_use]
 pub fn described(webhook: &Webhook) -> String {
     let host = WebhookUrl::new(&webhook.url).map_or_else(String::new, |url| url.authority);
@@ -355,7 +354,7 @@ impl Operation for WebhookChange {
 /// Refuses to change the webhook of the configuration.
 ///
 /// # Errors
-/// If this is that webhook. The message names the setting to change.
+/// Fails if this is the webhook of `webhooks.url`. The message names the setting to change.
 pub fn check_not_configured(webhook: &Webhook, setting: &str) -> Result<(), Problem> {
     match webhook.id == CONFIGURED {
         true => Err(Problem::failed(format!(
