@@ -2,14 +2,14 @@
 //!
 //! | step | after a kill here | after a failure here |
 //! |---|---|---|
-//! | start Dovecot without ports, and look for what cannot go back | the server works | the same |
+//! | start Dovecot without ports, and look for what cannot go back | the server works | the server works |
 //! | close the new ports, give `sendmail` back, hold the queue | the next run starts over | the server opens again |
 //! | add folders, messages and flags to Dovecot, and then delete what users have deleted | the same | the same |
 //! | **record that the old site has the mail** | from here on, no run changes mail on Dovecot | |
 //! | start the old programs, hand over the queue, stop the server | each of these can be repeated | the same |
 //!
-//! No mail of an account is changed on the server. Its mail is read over the administration socket, so no password is made.
-//! Dovecot's own `doveadm sync` is not used: over IMAP it brings deleted messages back under new UIDs, and doubles renamed folders.
+//! No mail of an account is changed on the server. Its mail is read over the administration socket, so no password is made. Dovecot's
+//! own `doveadm sync` is not used: over IMAP it brings deleted messages back under new UIDs, and duplicates renamed folders.
 
 mod account;
 mod folders;
@@ -54,18 +54,18 @@ const CONTAINERS: &str = "--back cannot go back to containers: when they start, 
     queue again. Stop Angarium, start them, and give them the new mail with mailbox export and doveadm import";
 const STAYS: &str = "changes of accounts, passwords, aliases, scripts, automatic replies and rights do not go back, nor do calendars, \
     contacts and each reader's own read marks in shared folders. They stay in Angarium's data directory";
-/// The server does not record when a password was changed, so this line can name nobody.
+/// The warning that old passwords come back. It can name nobody, because the server does not record when a password was changed.
 const OLD_PASSWORDS: &str = "whoever has changed their password since the switch has the old one again, even if it was stolen; \
     set such passwords on the old site";
 
-/// How far the way back has come. It is a part of the journal.
+/// How far the rollback to the old site (`adopt --back`) has come. It is a part of the journal.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Progress {
     phase: Phase,
-    /// By account. They are recorded before a folder is renamed.
+    /// The GUIDs of Dovecot's folders, by account. They are recorded before a folder is renamed.
     guids: BTreeMap<String, Guids>,
-    /// The listeners that were closed, and the messages that were put on hold. Both are recorded first.
+    /// The listeners that were closed, and the messages that were put on hold. Both are recorded before the change is made.
     closed_listeners: BTreeSet<String>,
     held: MessageIds,
     /// See [`Owners::changed_addresses`]. Queued mail for them stays.
@@ -83,7 +83,8 @@ enum Phase {
     Done,
 }
 
-/// A further copy would take the mail that has gone back for late mail, and double it.
+/// Refuses to adopt again once the rollback has begun. A further copy would mistake the mail that has gone back for newly arrived mail,
+/// and duplicate it.
 pub(crate) fn refuse_adoption(journal: &Journal) -> anyhow::Result<()> {
     match journal.way_back.phase {
         Phase::NotBegun => Ok(()),
@@ -136,7 +137,7 @@ pub(crate) fn run(
             site.mta.name()
         );
         let copied = copy_back(&site, adoption, &mut target, machine, &mut outcome);
-        // This Dovecot has no ports, and must not be taken for the one that serves users.
+        // Stop the temporary Dovecot. It has no ports, and must not be taken for the one that serves users.
         let stopped = site.dovecot.stop();
         let copied = copied.and(stopped);
 
@@ -158,7 +159,7 @@ pub(crate) fn run(
     Ok(outcome)
 }
 
-/// Returns early if the plan has an obstacle.
+/// Copies the mail back to Dovecot. Returns early if the plan has an obstacle.
 fn copy_back(
     site: &Site,
     adoption: &Adoption,
@@ -235,7 +236,7 @@ fn close_ports(target: &mut Target<'_>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns how many sessions these listeners still had.
+/// Ends the sessions of these listeners, and returns how many they still had.
 fn end_sessions(server: &Server, listeners: &BTreeSet<String>) -> anyhow::Result<usize> {
     #[derive(Deserialize)]
     struct Session {
@@ -246,7 +247,7 @@ fn end_sessions(server: &Server, listeners: &BTreeSet<String>) -> anyhow::Result
 
     let mut sessions: Vec<Session> = serde_json::from_value(server.ask("who", json!({}))?)?;
     sessions.retain(|session| listeners.contains(&session.listener));
-    // A session that has ended by itself is refused.
+    // Ignore a failure: `kick` is refused for a session that has ended by itself.
     in_parallel(&sessions, 16, |session| {
         drop(server.ask("kick", json!({"session": session.id})));
     });
@@ -338,7 +339,7 @@ fn reopen_old_site(
         return Ok(());
     }
 
-    // A server that runs on would fetch the mail of connected accounts into mailboxes that nobody reads.
+    // Stop the new server too. If it kept running, it would fetch the mail of connected accounts into mailboxes that nobody reads.
     if machine.is_service() {
         system::disable(plan, "angarium", true);
     } else {

@@ -9,7 +9,7 @@ use anyhow::Context as _;
 
 use crate::{dovecot::addresses, host::Host, program};
 
-/// The detail of a port that only the containers could reach.
+/// The plan's explanation for a port that only the containers could reach.
 pub(crate) const UNPUBLISHED: &str = "it stays closed, because --publish does not name it";
 
 /// The containers of Postfix and Dovecot.
@@ -18,11 +18,11 @@ pub(crate) const UNPUBLISHED: &str = "it stays closed, because --publish does no
 pub struct Containers {
     /// The command that runs a program in a container. `{}` stands for `postfix`, `dovecot` or `rspamd`.
     pub exec: String,
-    /// The command that stops all of them, which frees their ports.
+    /// The command that stops all containers, which frees their ports.
     pub stop: String,
-    /// The command that starts them again.
+    /// The command that starts the containers again.
     pub start: String,
-    /// Other ports stay closed.
+    /// The ports that `--publish` names. Other ports stay closed.
     pub ports: Vec<PublishedPort>,
 }
 

@@ -1,6 +1,7 @@
-//! The SQL databases and LDAP directories of the old site. `postmap` asks them, so they need no driver here.
+//! The SQL databases and LDAP directories of the old site. `postmap` queries them, so they need no driver here.
 //!
-//! They answer only for a given key. No schema is known, so the keys are looked for in whatever columns or attributes a query names.
+//! A Postfix map answers only for a given key, and cannot be listed. No schema is known, so the keys are looked for in whatever columns
+//! or attributes a query names.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,10 +16,10 @@ use crate::{
     program::{self, complaint},
 };
 
-/// As Postfix and Dovecot both call them.
+/// The kinds of database, by the names that both Postfix and Dovecot use.
 const KINDS: [&str; 4] = ["mysql", "pgsql", "sqlite", "ldap"];
 
-/// The settings of a map that belong to its question, and not to its connection.
+/// The settings of a map that belong to its query, and not to its connection.
 const OF_QUESTION: [&str; 10] = [
     "domain",
     "expansion_limit",
@@ -39,7 +40,7 @@ pub(crate) struct Database {
     /// Where `postmap` runs.
     pub(crate) host: Host,
     pub(crate) kind: String,
-    /// As in the file of a map of Postfix.
+    /// The database's settings, as they are written in the file of a Postfix map.
     pub(crate) settings: BTreeMap<String, String>,
 }
 
@@ -52,7 +53,7 @@ impl Database {
         self.kind == "ldap"
     }
 
-    /// Asks another question over the same connection.
+    /// Looks up keys with another query, but with the connection settings of this database.
     pub(crate) fn ask(&self, question: &[(&str, &str)], keys: &[&str]) -> anyhow::Result<Answers> {
         let mut settings = BTreeMap::from_iter(
             self.settings
@@ -80,7 +81,7 @@ impl Database {
     pub(crate) fn values(&self, query: &str) -> anyhow::Result<BTreeMap<String, BTreeSet<String>>> {
         let mut found = BTreeMap::<_, BTreeSet<_>>::new();
         if self.is_ldap() {
-            // A base such as `ou=%d,dc=example` depends on the key.
+            // An LDAP search base such as `ou=%d,dc=example` depends on the key.
             let base = self.settings.get("search_base").map_or("", String::as_str);
             let base = base
                 .rsplit_once('%')
@@ -109,7 +110,7 @@ impl Database {
                 let [schema, table, column] = Vec::from_iter(path.split('.'))[..] else {
                     continue;
                 };
-                // A password in clear would become a key, and so reach the log of the database.
+                // Leave out password columns: a cleartext password would become a lookup key, and so reach the database's log.
                 if named.contains(&table.to_lowercase())
                     && named.contains(&column.to_lowercase())
                     && !column.to_lowercase().contains("pass")
@@ -133,7 +134,7 @@ impl Database {
         Ok(found)
     }
 
-    /// For all tables and views, as `schema.table.column`.
+    /// The SQL query that lists the columns of all tables and views, as `schema.table.column`.
     fn columns_query(&self) -> &'static str {
         match self.kind.as_str() {
             "sqlite" => {
@@ -148,7 +149,7 @@ impl Database {
         }
     }
 
-    /// The words in the answer to a question without a key.
+    /// The words in the answer to a query that needs no key.
     fn list(&self, question: &[(&str, &str)]) -> anyhow::Result<Vec<String>> {
         let answer = self.ask(question, &["all"])?.remove("all").unwrap_or_default();
         Ok(answer
@@ -168,7 +169,7 @@ pub(crate) fn identifiers(query: &str) -> Vec<String> {
         .collect()
 }
 
-/// Has `postmap` look up keys. A database that fails must not look like one without them.
+/// Looks up keys with `postmap`. A failing database is an error, and must not look like a database that lacks the keys.
 pub(crate) fn look_up(mut command: Command, map: &str, keys: &[&str]) -> anyhow::Result<Answers> {
     // A value may have line ends and tabs, and must not pass for the answer to another key. So each answer ends with a random mark.
     let mark = format!("{:x}", rand::random::<u128>());

@@ -46,10 +46,10 @@ use crate::{
     program::{self, complaint},
 };
 
-/// How the name of each Dovecot begins in its mirrors.
+/// The prefix of the source name under which mirrored accounts record a Dovecot installation.
 pub(crate) const SOURCE: &str = "Dovecot ";
 
-/// Dovecot 2.4 prints the defaults of these only when they are named.
+/// Dovecot 2.4 prints the defaults of these settings only when they are asked for by name.
 const HIDDEN: [&str; 4] = ["base_dir", "libexec_dir", "listen", "auth_mechanisms"];
 
 /// A row that `doveadm` prints.
@@ -58,13 +58,13 @@ type Row = BTreeMap<String, String>;
 pub(crate) struct Dovecot {
     pub(crate) file: PathBuf,
     host: Host,
-    /// That of Postfix, whose `postmap` asks Dovecot's databases.
+    /// The host of Postfix, whose `postmap` is used to query Dovecot's databases.
     database_host: Host,
     options: SiteOptions,
     /// All settings, by paths such as `plugin/quota_rule`.
     values: BTreeMap<String, String>,
     is_2_4: bool,
-    /// Those that differ from their defaults.
+    /// The settings that differ from their defaults.
     written: Vec<configuration::Written>,
 }
 
@@ -113,7 +113,7 @@ impl Dovecot {
         self.written.iter().any(|written| written.name == name)
     }
 
-    /// What its mirrors call it.
+    /// The source name under which mirrored accounts record this Dovecot.
     pub(crate) fn source(&self) -> String {
         source_of(&self.file)
     }
@@ -154,7 +154,7 @@ impl Dovecot {
         Some(self.get("auth_default_realm").to_lowercase()).filter(|realm| !realm.is_empty())
     }
 
-    /// Where it logs logins.
+    /// Where Dovecot logs logins.
     pub(crate) fn log_places(&self) -> LogPlaces {
         let paths = ["info_log_path", "log_path"].map(|name| self.get(name));
         LogPlaces {
@@ -188,7 +188,8 @@ impl Dovecot {
         parse_rows(&output).context("doveadm has printed no JSON")
     }
 
-    /// The rows of a command for many users, in one process, and what it has said about those for which it has failed.
+    /// The rows of a command for many users, in one process, and the errors that `doveadm` has printed for the users for which it has
+    /// failed.
     fn rows_of_users(
         &self,
         command: &[&str],
@@ -218,7 +219,7 @@ pub(crate) fn source_of(file: &Path) -> String {
     format!("{SOURCE}({})", file.display())
 }
 
-/// Scripts and names need not be UTF-8.
+/// Parses the JSON rows of `doveadm`. Invalid UTF-8 is replaced, because scripts and names need not be UTF-8.
 fn parse_rows(output: &[u8]) -> Option<Vec<Row>> {
     serde_json::from_str(&String::from_utf8_lossy(output)).ok()
 }

@@ -65,7 +65,7 @@ pub(crate) struct Exim {
     /// The data directory of the new server.
     data: PathBuf,
     options: Options,
-    /// By name, like the transports and the authenticators.
+    /// Exim's routers by name. The transports and the authenticators are kept in the same way.
     routers: BTreeMap<String, Options>,
     transports: BTreeMap<String, Options>,
     authenticators: BTreeMap<String, Options>,
@@ -74,17 +74,17 @@ pub(crate) struct Exim {
     /// Where the daemon listened when this was read. A switch plans once more after it has closed the ports.
     sockets: Vec<SocketAddr>,
     default_domain: String,
-    /// The address of each account, by the path of its INBOX. A router may name that path as it names any other file.
+    /// The address of each account, by the path of its INBOX. A router may deliver to that path as it would to any other file.
     inboxes: Mutex<BTreeMap<PathBuf, String>>,
 }
 
 impl Exim {
-    /// The program of this machine, if it has Exim.
+    /// The path of the Exim program on this machine, if it has one.
     pub(crate) fn installed() -> Option<PathBuf> {
         PROGRAM_NAMES.into_iter().find_map(program::find)
     }
 
-    /// `realm` is the domain that Dovecot adds to logins.
+    /// Reads Exim's configuration through its test modes. `realm` is the domain that Dovecot adds to logins.
     pub(crate) fn read(given: &SiteOptions, data: &Path, realm: Option<String>) -> anyhow::Result<Self> {
         let program = given.exim_program.clone().or_else(Self::installed);
         let program = program.context("the program of Exim was not found; give --exim-program FILE")?;
@@ -223,7 +223,7 @@ impl Mta for Exim {
     fn log_places(&self) -> anyhow::Result<LogPlaces> {
         let destination = |path: &str| match path.trim() {
             "" => self.spool().join("log/mainlog").display().to_string(),
-            // A name with a date is found like a rotation.
+            // A log file with a date in its name is found in the same way as a rotated log.
             path => path
                 .replace("%s", "main")
                 .replace("%D", "")
@@ -246,7 +246,7 @@ impl Mta for Exim {
         Ok(self.smtp_servers())
     }
 
-    /// No trial leaves a message in the queue of Exim.
+    /// Does nothing, because no trial leaves a message in Exim's queue.
     fn delete_trials(&self) -> anyhow::Result<()> {
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! What has happened on the old site in the last weeks, according to its logs. `rehearsal::history` puts it to both servers.
+//! What has happened on the old site in the last weeks, according to its logs. `rehearsal::history` replays it as questions to both
+//! servers.
 //!
 //! `places` finds and reads the logs, `line` takes a line apart, and `postfix`, `exim` and `dovecot` read the messages of these
 //! programs. `collector` joins the lines of a message. `watch` tells the new server what has worked.
@@ -33,15 +34,15 @@ use crate::{
     settings::Listener,
 };
 
-/// The recipients that are asked about besides those of the tables. Each costs a probe of the old site.
+/// The most recipients from the logs that are tested besides those in the tables. Each costs a probe of the old site.
 const MAX_FURTHER_RECIPIENTS: usize = 10_000;
-/// The senders of one account that are asked about. A newsletter can have one for each recipient.
+/// The most sender addresses of one account that are tested. A newsletter can have one for each recipient.
 const MAX_SENDERS: usize = 50;
 
-/// The different things that have succeeded. Names and addresses are in lower case.
+/// The distinct logins, senders and recipients that have succeeded according to the logs. Names and addresses are in lower case.
 #[derive(Default)]
 pub(crate) struct History {
-    /// Each with some of its clients.
+    /// The successful logins, each with some of its client addresses.
     pub(crate) logins: BTreeMap<LoginUse, BTreeSet<IpAddr>>,
     /// Login names, each with a sender that it has used.
     pub(crate) senders: BTreeSet<(String, String)>,
@@ -50,9 +51,9 @@ pub(crate) struct History {
     pub(crate) local_mail: BTreeSet<LocalMail>,
     /// The routers of Exim that have delivered, discarded or bounced a message.
     pub(crate) routers: BTreeSet<String>,
-    /// The day of the oldest of these things.
+    /// The day of the oldest log entry that has contributed.
     pub(crate) since: Option<Date>,
-    /// The files and the journal in which they were looked for, in words.
+    /// The files and the journal that were searched, in words.
     pub(crate) places: Vec<String>,
     /// What could not be read, or was left out because of a limit, in words.
     pub(crate) gaps: BTreeSet<String>,
@@ -63,7 +64,7 @@ pub(crate) struct History {
 pub(crate) struct LoginUse {
     pub(crate) name: String,
     pub(crate) service: Service,
-    /// The port was one of these. Empty if the log does not narrow it down.
+    /// The ports of which one has had the login. Empty if the log does not narrow it down.
     pub(crate) ports: Vec<u16>,
 }
 
@@ -98,7 +99,7 @@ impl History {
 
         let further = BTreeSet::from_iter(further.into_iter().map(|(address, _)| address.clone()));
         for address in &further {
-            // This address shows whether a catch-all is the cause.
+            // Also test an unknown address in the same domain, which shows whether the mail has arrived only through a catch-all.
             known.insert(format!("no-such-address@{}", domain_of(address)));
             known.insert(address.clone());
         }
@@ -171,7 +172,7 @@ impl Service {
 
 /// Whether a name or an address can be neither part of a forged line, nor an option, a pattern or a route for the old programs.
 fn is_plain(text: &str) -> bool {
-    // RFC 5321 §4.5.3.1.3
+    // The longest address, in bytes. RFC 5321 §4.5.3.1.3
     const MAX_BYTES: usize = 254;
 
     let is_part = |part: &str| {

@@ -28,7 +28,7 @@ use crate::{processes::Process, program};
 /// The largest file of settings or users that is read.
 const MAX_FILE_BYTES: u64 = 256 << 20;
 
-/// The default is this machine.
+/// The machine or container in which a program of the old site runs. The default is this machine.
 #[derive(Clone, Default)]
 pub(crate) struct Host(Option<Arc<Container>>);
 
@@ -43,9 +43,9 @@ struct Container {
 /// A temporary directory. Only root can read its files.
 pub(crate) struct Scratch<'h> {
     host: &'h Host,
-    /// As the programs of the host see it.
+    /// The directory's path, as the programs of the host see it.
     pub(crate) path: PathBuf,
-    /// In this order, because the directory is deleted by way of its parent's descriptor.
+    /// The fields of this pair are dropped in this order, because the directory is deleted by way of its parent's descriptor.
     _directory: (TempDir, File),
 }
 
@@ -65,7 +65,7 @@ impl Host {
         let mut child = command.spawn().with_context(|| format!("cannot run {program}"))?;
         let mut echo = String::new();
         if let (Some(input), Some(output)) = (&mut child.stdin, &mut child.stdout) {
-            // If the prefix fails, its messages tell why.
+            // Ignore a failed write: if the command prefix has failed, its own error messages tell why.
             let _ = input.write_all(b"ready\n");
             BufReader::new(output).read_line(&mut echo)?;
         }
@@ -115,7 +115,8 @@ impl Host {
         command
     }
 
-    /// With these variables in its environment. USER and HOME are removed, because Dovecot takes them for those of a client.
+    /// A command that runs a program on the host, with these variables in its environment. USER and HOME are removed, because Dovecot
+    /// takes them for those of a client.
     pub(crate) fn command_with(&self, variables: &[(&str, &Path)], name: &str) -> Command {
         let Some(container) = &self.0 else {
             let mut command = program::command::<&str>(name, []);
@@ -137,7 +138,7 @@ impl Host {
         command
     }
 
-    /// A new file is only for its owner.
+    /// Opens a file on the host. A newly created file is readable only by its owner.
     pub(crate) fn open(&self, path: impl AsRef<Path>, flags: OFlags) -> Result<File, Errno> {
         let flags = flags | OFlags::CLOEXEC;
         let mode = if flags.contains(OFlags::CREATE) {
@@ -208,7 +209,7 @@ impl Host {
         })
     }
 
-    /// The processes that have these numbers on the host.
+    /// The processes that have these process ids on the host.
     pub(crate) fn processes(&self, pids: &[i32]) -> Vec<Process> {
         let Some(container) = &self.0 else {
             return pids.iter().filter_map(|pid| Process::new(*pid)).collect();
@@ -219,13 +220,13 @@ impl Host {
             .collect()
     }
 
-    /// After a restart, another program may have the number in the file.
+    /// The process whose id is in a pid file, if it runs the named program. After a restart, another program may have that id.
     pub(crate) fn process_of_file(&self, file: &Path, name: &str) -> Option<Process> {
         let pid = self.text(file).ok()?.trim().parse().ok()?;
         self.processes(&[pid]).pop().filter(|process| process.runs(name))
     }
 
-    /// The directory with the tables of its sockets and addresses.
+    /// The directory in `/proc` with the tables of the host's sockets and addresses.
     pub(crate) fn network(&self) -> Option<PathBuf> {
         let Some(container) = &self.0 else {
             return Some("/proc/net".into());
@@ -237,7 +238,7 @@ impl Host {
         )
     }
 
-    /// Containers have names for each other.
+    /// Resolves a host name as the host's programs would, because containers have their own names for each other.
     pub(crate) fn resolve(&self, name: &str) -> Vec<IpAddr> {
         if !self.is_container() || name.parse::<IpAddr>().is_ok() {
             return (name, 0)
@@ -256,7 +257,7 @@ impl Host {
 }
 
 impl Scratch<'_> {
-    /// Returns the path of the file. It looks old, because Postfix waits for one that has just been changed.
+    /// Writes a file, and returns its path. The file is backdated, because Postfix waits for a file that has just been changed.
     pub(crate) fn write(&self, name: &str, text: &str) -> io::Result<String> {
         let path = self.path.join(name);
         let mut file = self

@@ -24,13 +24,13 @@ use crate::{
     step::{Step, Withdrawal},
 };
 
-/// Steps that are made at the same time, so that they share a sync of the disk.
+/// How many steps are made at the same time, so that they share a sync of the disk.
 const THREADS: usize = 8;
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Journal {
-    /// By the key of the step.
+    /// The steps of earlier runs, by their key.
     steps: BTreeMap<String, Entry>,
     /// The hash of each setting that was written, by its path as JSON.
     pub(crate) settings: BTreeMap<String, String>,
@@ -46,7 +46,7 @@ pub(crate) struct Journal {
     /// `None` in a rehearsal.
     #[serde(skip)]
     file: Option<PathBuf>,
-    /// For the hashes of passwords in clear. It ends with the process, so the file is no help in guessing them.
+    /// The key for hashing steps that contain cleartext passwords. It ends with the process, so the file is no help in guessing them.
     #[serde(skip)]
     secret: [u8; 32],
 }
@@ -55,7 +55,7 @@ pub(crate) struct Journal {
 struct Entry {
     /// The hash of the step, when it is done.
     done: Option<String>,
-    /// Its place among the steps. They are withdrawn in the opposite order.
+    /// The step's position among all steps. Steps are withdrawn in the opposite order.
     order: usize,
     withdrawal: Option<Withdrawal>,
 }
@@ -107,7 +107,7 @@ impl Journal {
         Ok(hash.to_hex().to_string())
     }
 
-    /// Makes the steps of a plan. One that the server refuses makes its item impossible.
+    /// Makes the steps of a plan. If the server refuses a step, the step's item in the plan becomes "not possible".
     pub(crate) fn make_steps(&mut self, server: &Server, plan: &mut Plan) -> anyhow::Result<()> {
         let mut keys = BTreeSet::new();
         let mut steps = plan.steps.clone();
@@ -180,7 +180,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Returns the keys whose withdrawal the server has refused, and why.
+    /// Undoes the steps with these keys. Returns the keys whose withdrawal the server has refused, and why.
     fn withdraw(&mut self, server: &Server, keys: Vec<String>) -> anyhow::Result<Vec<(String, String)>> {
         let mut refused = Vec::new();
         for key in keys {
@@ -195,8 +195,8 @@ impl Journal {
     }
 }
 
-/// Keeps other runs out while the result exists. One would take a running switch for a failed one. Before the first start of the
-/// server, there is nothing to protect.
+/// Takes a lock that keeps other runs out until the returned file is closed. Another run would take a running switch for a failed one.
+/// Before the first start of the server, there is nothing to protect.
 pub(crate) fn lock(data: &Path) -> anyhow::Result<Option<File>> {
     let Ok(directory) = fs::metadata(data) else {
         return Ok(None);
@@ -213,7 +213,7 @@ pub(crate) fn lock(data: &Path) -> anyhow::Result<Option<File>> {
     Ok(Some(file))
 }
 
-/// Writes a file so that a kill or a power cut leaves the old content or the new one. Only root can give it another owner.
+/// Writes a file so that a crash or a power cut leaves the old content or the new one. Only root can give it another owner.
 pub(crate) fn replace_file(
     path: &Path,
     content: &[u8],

@@ -8,14 +8,15 @@ pub(crate) const UNKNOWN: &str = "adopt does not know this setting, and does not
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Handling {
     Kept,
-    /// Kept, and its effects have items of their own.
+    /// The setting is kept, and its effects have items of their own in the plan.
     Elsewhere,
     Changed,
     NotNeeded,
     NotPossible,
 }
 
-/// Names with spaces between them, what becomes of them, and why. A `*` at either end of a name stands for any text.
+/// A row of a table of known settings: their names with spaces between them, what becomes of them, and why. A `*` at either end of a
+/// name stands for any text.
 pub(crate) type Known = (&'static str, Handling, &'static str);
 
 /// Adds the item of a setting, with the first row that names it. An unknown setting gets a line too, but needs no waiver: a loss that

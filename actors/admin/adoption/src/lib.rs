@@ -7,9 +7,9 @@
 //!    and the `rehearsal` asks that server and the old site the same questions. The `history` in the logs adds to them.
 //! 3. `mail` has the server mirror the accounts, and `switch` moves the ports. `back` undoes that.
 //!
-//! Until the way back, no file of the old site is changed but the queue of Postfix, where a rehearsal holds and deletes its own messages.
-//! Every part can be
-//! repeated after a kill: the server knows which mirrors are finished, and the `journal` which steps were made.
+//! Until the way back, no file of the old site is changed but the queue of Postfix, where a rehearsal holds and deletes its own
+//! messages. Every part can be repeated after a crash: the server knows which mirrors are finished, and the `journal` which steps were
+//! made.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -77,7 +77,7 @@ pub struct Adoption {
     pub stage: Stage,
     /// The data directory of the server.
     pub data: PathBuf,
-    /// Its configuration file, which need not exist yet. `None` if it runs without one.
+    /// The server's configuration file, which need not exist yet. `None` if it runs without one.
     pub config: Option<PathBuf>,
     /// The directory with `main.cf`, if not the usual one.
     pub postfix: Option<PathBuf>,
@@ -91,19 +91,19 @@ pub struct Adoption {
     pub logins: Option<PathBuf>,
     /// Any IMAP server, in place of Postfix and Dovecot.
     pub remote: Option<RemoteServer>,
-    /// The names of the items that may be impossible.
+    /// The names of the items that the administrator has waived: the switch goes ahead although they are not possible.
     pub waived: Vec<String>,
     /// How many accounts are copied at the same time.
     pub parallel: usize,
 }
 
-/// More about a site of Postfix or Exim, and Dovecot.
+/// Further options for adopting a site of Dovecot with Postfix or Exim.
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct SiteOptions {
-    /// If they do not run on the machine itself.
+    /// The containers of Postfix and Dovecot, if these do not run on the machine itself.
     pub containers: Option<Containers>,
-    /// SQL with the variables of Dovecot that replaces its way to a user's password.
+    /// SQL with the variables of Dovecot that finds a user's password, in place of Dovecot's own password database.
     pub password_query: Option<String>,
     /// A login and its password, which are tried on each port of both sites.
     pub trial_login: Option<(String, String)>,
@@ -115,21 +115,21 @@ pub struct SiteOptions {
     pub logs: Vec<PathBuf>,
 }
 
-/// A server that runs for as long as this exists.
+/// A throw-away server, which runs until this value is dropped.
 pub type Rehearsal = Box<dyn Any>;
 
-/// What the program provides.
+/// What adoption needs from the main program: starting servers, and telling the administrator.
 pub trait Machine: Sync {
     /// The text of a new configuration file.
     fn first_configuration(&self) -> String;
     /// Whether the user of the server may read a file.
     fn can_server_read(&self, file: &Path) -> bool;
-    /// The ids of that user and of its group, if they are not those of this process.
+    /// The ids of the server's user and of its group, if they are not those of this process.
     fn server_user(&self) -> Option<(u32, u32)>;
     /// Starts the server, and returns when it is ready.
     ///
     /// # Errors
-    /// When the administrator must start it.
+    /// Fails if the server cannot be started from here, so that the administrator must start it.
     fn start_server(&self) -> anyhow::Result<()>;
     /// Whether the server is the service `angarium` of systemd.
     fn is_service(&self) -> bool {
@@ -138,7 +138,7 @@ pub trait Machine: Sync {
     /// Starts a throw-away server.
     ///
     /// # Errors
-    /// When it does not start.
+    /// Fails if the throw-away server does not start.
     fn rehearse(&self, config: Config) -> anyhow::Result<Rehearsal>;
     /// Tells the administrator what is being done.
     fn say(&self, text: &str);
@@ -148,7 +148,7 @@ pub trait Machine: Sync {
 
 /// The result of a run.
 pub struct Outcome {
-    /// With what the copy has found, if there was one.
+    /// The plan, including what the copy of the mail has found, if there was a copy.
     pub plan: Plan,
     /// Whether the stage was reached. A switch is refused while something is not possible.
     pub is_done: bool,
@@ -157,18 +157,18 @@ pub struct Outcome {
 }
 
 impl Adoption {
-    /// Runs it.
+    /// Runs the adoption up to its stage.
     ///
     /// # Errors
-    /// When the old site cannot be read, or the server cannot be reached. The same call continues.
+    /// Fails when the old site cannot be read, or the server cannot be reached. Calling it again continues the work.
     pub fn run(&self, machine: &dyn Machine) -> anyhow::Result<Outcome> {
         self.run_with(&SiteOptions::default(), machine)
     }
 
-    /// The same with further options.
+    /// Like [`run`](Self::run), with further options for the old site.
     ///
     /// # Errors
-    /// As for [`run`](Self::run).
+    /// Fails in the same cases as [`run`](Self::run).
     pub fn run_with(&self, options: &SiteOptions, machine: &dyn Machine) -> anyhow::Result<Outcome> {
         let mut outcome = match &self.remote {
             Some(remote) => remote.adopt(self, machine)?,
@@ -181,7 +181,7 @@ impl Adoption {
     /// Undoes a switch: the old site gets what users have done since, and its ports. [`stage`](Self::stage) is ignored.
     ///
     /// # Errors
-    /// When the site was not switched, runs in containers, or cannot be reached. The same call continues.
+    /// Fails when the site was not switched, runs in containers, or cannot be reached. Calling it again continues the work.
     pub fn go_back(&self, options: &SiteOptions, machine: &dyn Machine) -> anyhow::Result<Outcome> {
         let mut outcome = back::run(self, options, machine)?;
         outcome.plan.waive(&self.waived);

@@ -14,12 +14,12 @@ const PASSWORD: &[&str] = &["password"];
 const HASH: &[&str] = &["hash", "passwordhash"];
 const NAME: &[&str] = &["name", "fullname", "displayname"];
 
-/// A row.
+/// One row of the `--logins` file: a user of the old server.
 #[derive(Clone)]
 pub(crate) struct Login {
-    /// The name on the old server.
+    /// The login name on the old server.
     pub(crate) login: String,
-    /// The same as the login, if the file has no such column.
+    /// The user's address. It equals the login if the file has no column for it.
     pub(crate) address: String,
     pub(crate) name: Option<String>,
     pub(crate) password: Option<Password>,
@@ -62,7 +62,7 @@ fn parse(content: &[u8]) -> anyhow::Result<Vec<Login>> {
             bail!("row {} has no address and no login", row.number);
         };
 
-        // Databases call the column of hashes password, too.
+        // The column `password` may hold hashes too, because that is what databases often call it.
         let password = match (cell(PASSWORD), cell(HASH)) {
             (Some(hash), _) if directory::new_password::is_hash(&hash) => Some(Password::Hash(hash)),
             (Some(password), _) => Some(Password::Clear(password)),

@@ -23,7 +23,7 @@ use crate::{
     server::Server,
 };
 
-/// What stands for the public folders where an account has its address.
+/// The name that stands for the public folders in places where an account has its address.
 pub(crate) const PUBLIC: &str = "public";
 
 /// The copy of one account, or of the public folders.
@@ -63,7 +63,7 @@ impl<'a> MailCopy<'a> {
         }
     }
 
-    /// Copies these accounts. One that fails keeps no other out.
+    /// Copies these accounts. An account that fails does not stop the others.
     pub(crate) fn run(
         &mut self,
         accounts: &[String],
@@ -126,7 +126,7 @@ impl<'a> MailCopy<'a> {
             };
             let answer = self.server.ask_with_input(&job.request, &facts, relay, &mut show);
 
-            // This closes its input. No signal reaches a program in a container.
+            // Dropping this closes the program's input, which ends it. A signal would not reach a program in a container.
             drop(show);
             // After a failure the program may be in the middle of a message. It only reads, so nothing is lost with it.
             if let Some(child) = &mut child {
@@ -216,7 +216,7 @@ impl<'a> MailCopy<'a> {
     }
 }
 
-/// How the names of the items begin that are about the mail of a whole account. No `*` waives them.
+/// The name prefix of the plan's items that are about the mail of a whole account. A waiver with `*` does not cover them.
 pub(crate) const FAILED: &str = "copy:";
 
 /// The mirrors of one source.
@@ -239,7 +239,8 @@ fn start(mut command: Command) -> anyhow::Result<Child> {
     started.with_context(|| format!("cannot run {}", command.get_program().display()))
 }
 
-/// If the program ends first, the socket is closed, which ends the operation.
+/// Relays the responses of the old server's program to the socket. If the program ends first, the socket is closed, which ends the
+/// operation.
 fn pass_on(mut responses: impl io::Read, mut socket: UnixStream) {
     let mut buffer = vec![0; 64 << 10];
     let mut is_wanted = true;
@@ -249,7 +250,7 @@ fn pass_on(mut responses: impl io::Read, mut socket: UnixStream) {
     drop(socket.shutdown(Shutdown::Write));
 }
 
-/// The first messages of a program. The rest is read, too, so that it never waits.
+/// The beginning of a program's standard error. The rest is read and discarded, so that the program never blocks on it.
 fn first_messages(mut stderr: impl io::Read) -> Vec<u8> {
     let mut text = Vec::new();
     drop(stderr.by_ref().take(64 << 10).read_to_end(&mut text));

@@ -20,9 +20,9 @@ use crate::{
     server::Server,
 };
 
-/// The client of all trials. RFC 5737
+/// The client address for all SMTP trials, from a range reserved for documentation. RFC 5737
 pub(crate) const STRANGER: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 86);
-/// An address of no server. RFC 2606
+/// A mail address in a domain that no server has. RFC 2606
 pub(crate) const OUTSIDER: &str = "rehearsal@angarium.invalid";
 
 /// The addresses whose routing is asked about. Being in this set does not mean that an address exists.
@@ -79,10 +79,10 @@ pub(crate) trait Mta: Sync {
     fn hostname(&self) -> &str;
     /// The domain of logins that have none.
     fn default_domain(&self) -> &str;
-    /// Only a site with Postfix can be adopted from containers.
+    /// This MTA as Postfix, if it is Postfix. Only a site with Postfix can be adopted from containers.
     fn as_postfix(&self) -> Option<&Postfix>;
 
-    /// Adds what its settings and tables show to a plan. Returns the addresses to ask about, and the local domains.
+    /// Adds what the MTA's settings and tables show to a plan. Returns the addresses to ask about, and the local domains.
     fn plan(
         &self,
         plan: &mut Plan,
@@ -94,7 +94,7 @@ pub(crate) trait Mta: Sync {
     fn plan_logins(&self, _plan: &mut Plan, _users: &mut [User]) {}
     /// Takes back the losses of rules that the logs show to be unused.
     fn excuse_unused_rules(&self, _plan: &mut Plan, _history: &History) {}
-    /// False if it is known to write all mail into the mailboxes itself, so that no Sieve script runs.
+    /// False if the MTA is known to write all mail into the mailboxes itself, so that no Sieve script runs.
     fn delivers_through_dovecot(&self) -> bool {
         true
     }
@@ -107,9 +107,9 @@ pub(crate) trait Mta: Sync {
     fn local_names(&self, _users: &[User]) -> anyhow::Result<BTreeMap<String, String>> {
         Ok(BTreeMap::new())
     }
-    /// Where it logs the messages that it takes and delivers.
+    /// Where the MTA logs the messages that it takes and delivers.
     fn log_places(&self) -> anyhow::Result<LogPlaces>;
-    /// Empty unless the MTA runs.
+    /// The MTA's SMTP servers, for trials. Empty unless the MTA runs.
     fn trial_servers(&self) -> anyhow::Result<TrialServers<'_>>;
     /// Deletes the messages of [`TrialServer::hold`], including those of an interrupted run.
     fn delete_trials(&self) -> anyhow::Result<()>;
@@ -125,7 +125,7 @@ pub(crate) trait Mta: Sync {
     }
     /// Closes the ports of a paused MTA.
     fn stop(&self) -> anyhow::Result<()>;
-    /// Whether programs of the machine can still have mail delivered by it after [`stop`](Self::stop).
+    /// Whether programs of the machine can still have mail delivered by the MTA after [`stop`](Self::stop).
     fn delivers_while_stopped(&self) -> bool {
         false
     }

@@ -14,10 +14,10 @@ use crate::{
     step::Step,
 };
 
-/// A key that signs.
+/// An entry for a DKIM key that OpenDKIM signs with.
 #[derive(Debug, PartialEq, Eq)]
 struct KeyEntry {
-    /// Whose mail it signs: an address, a domain or a pattern.
+    /// Whose mail the key signs: an address, a domain or a pattern.
     signs: String,
     domain: String,
     selector: String,
@@ -26,7 +26,7 @@ struct KeyEntry {
 }
 
 pub(crate) struct OpenDkim {
-    /// By their names in lower case.
+    /// OpenDKIM's settings, by their names in lower case.
     settings: BTreeMap<String, String>,
     directory: PathBuf,
     host: Host,
@@ -44,7 +44,7 @@ impl OpenDkim {
         })
     }
 
-    /// Whether Postfix reaches it at this address.
+    /// Whether Postfix reaches OpenDKIM at this address.
     pub(crate) fn listens_on(&self, milter: &str) -> bool {
         let socket = self.settings.get("socket").map_or("", String::as_str);
         let port = socket
@@ -56,7 +56,7 @@ impl OpenDkim {
             || file.is_some_and(|file| milter.ends_with(file))
     }
 
-    /// `domains` are those of the site.
+    /// Adds OpenDKIM's keys to the plan. `domains` are the domains of the site.
     pub(crate) fn plan(&self, plan: &mut Plan, domains: &[String]) {
         let entries = match self.entries() {
             Ok(entries) => entries,
@@ -166,7 +166,7 @@ impl OpenDkim {
         Ok(entries)
     }
 
-    /// A list with commas, or the rows of a file.
+    /// Reads an OpenDKIM data set: a list with commas, or the rows of a file.
     fn data_set(&self, value: &str) -> anyhow::Result<Vec<(String, String)>> {
         match value.split_once(':') {
             Some(("file" | "refile", path)) => rows(&self.host, &self.directory.join(path)),

@@ -17,23 +17,23 @@ use crate::{
 };
 
 const NOT_CHECKED: &str = "not checked";
-/// How many people or rules a line names.
+/// The most people or rules that one line of the plan lists by name.
 const MAX_NAMED: usize = 8;
 
 /// The item that sums up the things from the logs. The text of a plan ends with it, whatever else is shown.
 pub(crate) const HISTORY_ITEM: &str = "history";
 
-/// What becomes of something.
+/// What becomes of a user, a setting or another part of the old site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// It is taken over. It is shown as "not checked" unless [it was observed](Plan::is_observed) to work as before.
+    /// The item is taken over. It is shown as "not checked" unless [it was observed](Plan::is_observed) to work as before.
     Kept,
-    /// It works in another way, or is not needed.
+    /// The item works in another way, or is not needed.
     Changed,
-    /// It is not possible, and the administrator has accepted that.
+    /// The item is not possible, and the administrator has accepted that.
     Waived,
-    /// It stops the switch.
+    /// The item is not possible on this server, which stops the switch.
     NotPossible,
 }
 
@@ -60,11 +60,11 @@ enum Group {
 /// A line of the plan.
 #[derive(Clone, Debug, Serialize)]
 pub struct Item {
-    /// Its kind, a colon, and its name on the old site. `--waive` takes this.
+    /// The item's kind, a colon, and its name on the old site. `--waive` takes this.
     pub name: String,
-    /// What becomes of it.
+    /// What becomes of the item on this server.
     pub verdict: Verdict,
-    /// What it becomes, or the cause and the remedy.
+    /// What the item becomes, or the cause and the remedy.
     pub detail: String,
 }
 
@@ -72,17 +72,17 @@ pub struct Item {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ItemId(usize);
 
-/// All items.
+/// The plan of an adoption: an item for each part of the old site, and the steps and settings that take it over.
 #[derive(Default)]
 pub struct Plan {
-    /// In the order in which they were found.
+    /// The items, in the order in which they were found.
     pub items: Vec<Item>,
     pub(crate) steps: Vec<(ItemId, Step)>,
     pub(crate) settings: Vec<(ItemId, Setting)>,
     pub(crate) listeners: Vec<(ItemId, Listener)>,
     /// The names of the items and questions in which both sites were seen to agree.
     pub(crate) observed: BTreeSet<String>,
-    /// By the index in `items`.
+    /// The group of each grouped item, by the item's index in `items`.
     groups: BTreeMap<usize, Group>,
 }
 
@@ -127,7 +127,7 @@ impl Plan {
         self.add(name, Verdict::NotPossible, detail)
     }
 
-    /// Adds something that was found out later. The worse verdict stays.
+    /// Adds a later finding to an item. The worse verdict stays.
     pub(crate) fn amend(&mut self, id: ItemId, verdict: Verdict, detail: &str) {
         let Some(item) = self
             .items
@@ -266,7 +266,8 @@ impl Plan {
         self.items.iter().filter(|item| item.verdict == verdict).count()
     }
 
-    /// The items from this verdict on, the worst first, and the sum. Those with the same fate share a line.
+    /// The plan as text: the items with at least this verdict, the worst first, and the totals. Items with the same verdict and detail
+    /// share a line.
     #[must_use]
     pub fn text(&self, least: Verdict) -> String {
         let mut lines = BTreeMap::<_, Vec<&str>>::new();
@@ -376,7 +377,7 @@ impl Plan {
     }
 }
 
-/// Whoever wants to give up the mail of a whole account must write that waiver themselves.
+/// Whether a waiver for an item is suggested. Whoever wants to give up the mail of a whole account must write that waiver themselves.
 fn is_offered(name: &str) -> bool {
     !name.starts_with(FAILED) && !name.starts_with(BLOCKER)
 }

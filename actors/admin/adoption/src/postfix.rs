@@ -53,7 +53,7 @@ pub(crate) struct Postfix {
     replacements: BTreeMap<String, String>,
     /// The domain of logins that have none.
     default_domain: String,
-    /// Those of `mydestination`.
+    /// The domains in `mydestination`.
     local_domains: Vec<String>,
     /// The domain that has the aliases and users of the machine. The other local domains stand for it.
     home: String,
@@ -64,7 +64,7 @@ struct Site<'s> {
     accounts: BTreeSet<String>,
     /// The addresses by their logins, and by the further names in Dovecot's tables.
     logins: BTreeMap<String, &'s str>,
-    /// Those that become local domains.
+    /// The domains that become local domains of the new server.
     domains: BTreeSet<String>,
     known: KnownAddresses,
     /// The accounts of local names that are not their addresses.
@@ -72,7 +72,7 @@ struct Site<'s> {
 }
 
 impl Postfix {
-    /// `realm` is the domain that Dovecot adds to logins.
+    /// Reads Postfix's configuration. `realm` is the domain that Dovecot adds to logins.
     pub(crate) fn read(
         directory: &Path,
         host: Host,
@@ -126,7 +126,7 @@ impl Postfix {
     }
 
     fn command(&self, program: &str, arguments: &[&str]) -> Command {
-        // Postfix's scripts call postconf without -c.
+        // Name the configuration directory in the environment, because Postfix's scripts call `postconf` without `-c`.
         let mut command = self
             .host
             .command_with(&[("MAIL_CONFIG", &self.directory)], program);
@@ -148,7 +148,8 @@ impl Postfix {
         self.values.get(name).map_or("", String::as_str)
     }
 
-    /// Panels copy the `sendmail_path` of other distributions into `main.cf`.
+    /// The path of Postfix's `sendmail`. The setting may be wrong, because hosting panels copy the `sendmail_path` of other
+    /// distributions into `main.cf`.
     fn sendmail_program(&self) -> &str {
         let path = self.get("sendmail_path");
         if self.host.exists(path) { path } else { "sendmail" }
@@ -158,7 +159,7 @@ impl Postfix {
         self.host.text(path).map_err(|error| format!("{error:#}"))
     }
 
-    /// The domain of addresses that have none. Debian names a file that has it.
+    /// The domain of addresses that have none. On Debian, `myorigin` names a file that contains the domain.
     fn origin(&self) -> String {
         let origin = self.get("myorigin");
         let of_file = origin

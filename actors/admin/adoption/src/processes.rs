@@ -13,7 +13,7 @@ use rustix::{
     process::{Pid, PidfdFlags, PidfdGetfdFlags, Signal, kill_process, pidfd_getfd, pidfd_open},
 };
 
-/// The pause between two looks.
+/// The pause between two checks while waiting for a process.
 const POLL: Duration = Duration::from_millis(20);
 
 const PEEKED_BYTES: usize = 256;
@@ -21,7 +21,7 @@ const PEEKED_BYTES: usize = 256;
 #[derive(Clone, Copy)]
 pub(crate) struct Process(Pid);
 
-/// From `/proc/PID/stat`.
+/// The fields that are needed from `/proc/PID/stat`.
 struct Stat {
     name: String,
     is_dead: bool,
@@ -38,12 +38,12 @@ impl Process {
         entries.filter_map(|entry| Self::new(entry.file_name().to_str()?.parse().ok()?))
     }
 
-    /// A file in its directory of `/proc`.
+    /// A file in the process's directory in `/proc`.
     pub(crate) fn file(self, name: &str) -> PathBuf {
         format!("/proc/{}/{name}", self.0.as_raw_nonzero()).into()
     }
 
-    /// Whether it is alive, and is this program.
+    /// Whether the process is alive, and runs the program with this name.
     pub(crate) fn runs(self, name: &str) -> bool {
         self.stat().is_some_and(|stat| stat.name == name && !stat.is_dead)
     }
@@ -56,12 +56,12 @@ impl Process {
             .collect()
     }
 
-    /// The same for all processes that share it. `kind` is `pid` or `net`.
+    /// The identity of one of the process's namespaces, which is the same for all processes in it. `kind` is `pid` or `net`.
     pub(crate) fn namespace(self, kind: &str) -> Option<PathBuf> {
         fs::read_link(self.file("ns").join(kind)).ok()
     }
 
-    /// Its number in its own container.
+    /// The process's id inside its own container.
     pub(crate) fn inner_pid(self) -> Option<i32> {
         let status = fs::read_to_string(self.file("status")).ok()?;
         let numbers = status.lines().find_map(|line| line.strip_prefix("NSpid:"))?;
@@ -83,7 +83,7 @@ impl Process {
         self.stat().is_some_and(|stat| !stat.is_dead)
     }
 
-    /// How often it has been scheduled. `None` unless it waits for something right now.
+    /// How often the process has been scheduled. `None` unless it waits for something right now.
     pub(crate) fn wakings_if_asleep(self) -> Option<u64> {
         let status = fs::read_to_string(self.file("status")).ok()?;
         let fields = Vec::from_iter(status.lines().filter_map(|line| line.split_once(":\t")));
@@ -95,7 +95,7 @@ impl Process {
         is_asleep.then(|| counts.filter_map(|(_, count)| count.parse::<u64>().ok()).sum())
     }
 
-    /// Its children with their names.
+    /// The process's children, with their names.
     pub(crate) fn children(self) -> Vec<(Self, String)> {
         Self::all()
             .filter_map(|process| {
@@ -117,7 +117,7 @@ impl Process {
             .any(|file| file.starts_with(directory))
     }
 
-    /// The beginning of what waits on each of its sockets. It stays there for the process to read.
+    /// The beginning of what waits on each of the process's sockets. It stays there for the process to read.
     pub(crate) fn unread_input(self) -> std::io::Result<Vec<Vec<u8>>> {
         let process = pidfd_open(self.0, PidfdFlags::empty())?;
         let descriptors = fs::read_dir(format!("/proc/{}/fd", self.0.as_raw_nonzero()))?;
@@ -130,7 +130,7 @@ impl Process {
             let descriptor = pidfd_getfd(&process, number, PidfdGetfdFlags::empty())?;
             let mut input = vec![0; PEEKED_BYTES];
 
-            // It fails for files, and for sockets without input.
+            // The call fails for files, and for sockets without input.
             if let Ok((length, _)) = recv(descriptor, &mut input[..], RecvFlags::PEEK | RecvFlags::DONTWAIT) {
                 input.truncate(length);
                 unread.push(input);
@@ -139,13 +139,13 @@ impl Process {
         Ok(unread)
     }
 
-    /// A process that has ended meanwhile needs no signal.
+    /// Sends a signal. An error is ignored, because a process that has ended meanwhile needs no signal.
     pub(crate) fn signal(self, signal: Signal) {
         let _ = kill_process(self.0, signal);
     }
 }
 
-/// Whether something has become true within a time.
+/// Polls a condition until it is true or the time limit has passed. Returns whether it has become true.
 pub(crate) fn wait_until(limit: Duration, mut is_true: impl FnMut() -> bool) -> bool {
     let deadline = Instant::now() + limit;
     while !is_true() {

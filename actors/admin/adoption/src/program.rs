@@ -66,7 +66,7 @@ pub(crate) fn attempt(mut command: Command, input: &[u8]) -> anyhow::Result<Outp
     let mut stdin = child.stdin.take().context("no pipe")?;
 
     thread::scope(|scope| {
-        // If the program does not read it all, its output tells why.
+        // Ignore a failed write: if the program does not read all its input, its output tells why.
         scope.spawn(move || drop(stdin.write_all(input)));
         child
             .wait_with_output()
@@ -74,7 +74,7 @@ pub(crate) fn attempt(mut command: Command, input: &[u8]) -> anyhow::Result<Outp
     })
 }
 
-/// The same for a program that waits for others, with limits of time and size.
+/// Like [`attempt`], with limits on time and output, for a program that waits for others such as a database.
 pub(crate) fn ask(mut command: Command, input: Vec<u8>) -> anyhow::Result<Output> {
     let name = command.get_program().display().to_string();
     command
@@ -109,7 +109,7 @@ pub(crate) fn ask(mut command: Command, input: Vec<u8>) -> anyhow::Result<Output
     })
 }
 
-/// Sends nothing if there is too much.
+/// Reads a pipe on a thread, and sends its content to the returned channel. Sends nothing if the content exceeds the size limit.
 fn read_in_background(pipe: impl Read + Send + 'static) -> mpsc::Receiver<Vec<u8>> {
     let (sender, receiver) = mpsc::channel();
     #[expect(
@@ -129,7 +129,7 @@ fn read_in_background(pipe: impl Read + Send + 'static) -> mpsc::Receiver<Vec<u8
     receiver
 }
 
-/// What a program prints, which must succeed.
+/// Runs a program with some input, and returns its output. Fails unless the program succeeds.
 pub(crate) fn bytes(command: Command, input: &[u8]) -> anyhow::Result<Vec<u8>> {
     let name = PathBuf::from(command.get_program());
     let output = attempt(command, input)?;
@@ -142,7 +142,7 @@ pub(crate) fn bytes(command: Command, input: &[u8]) -> anyhow::Result<Vec<u8>> {
     Ok(output.stdout)
 }
 
-/// The same as text, without input.
+/// Like [`bytes`], but without input, and with the output as text.
 pub(crate) fn text(command: Command) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&bytes(command, b"")?).into_owned())
 }
@@ -177,11 +177,11 @@ pub(crate) fn complaint(stderr: &[u8]) -> String {
             .any(|word| line.contains(word))
     };
     let line = text.lines().find(is_error).or(text.lines().last());
-    // It may quote a name that a user has chosen, which must not control the terminal.
+    // Replace control characters: the line may quote a name that a user has chosen, which must not control the terminal.
     format!("{:.400}", line.unwrap_or("it gave no reason")).replace(char::is_control, " ")
 }
 
-/// Runs a function for each thing, in so many threads. The results are in the order of the things.
+/// Runs a function for each thing, in the given number of threads. The results are in the order of the things.
 pub(crate) fn in_parallel<T: Sync, R: Send>(
     things: &[T],
     threads: usize,

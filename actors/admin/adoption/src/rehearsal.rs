@@ -45,7 +45,7 @@ use crate::{
     whatif::Decisions,
 };
 
-/// Questions of one kind that are repeated while the ports are closed.
+/// The most questions of one kind that are repeated while the ports are closed.
 const MAX_REPEATED: usize = 100;
 pub(crate) const THREADS: usize = 4;
 
@@ -76,7 +76,7 @@ pub(crate) struct NewServer<'s> {
 }
 
 impl OldAnswers {
-    /// What cannot be asked becomes an item of the plan.
+    /// Asks the old site all questions. A question that cannot be asked becomes an item of the plan.
     pub(crate) fn ask(site: &Site, survey: &mut Survey) -> anyhow::Result<Self> {
         let mut smtp = Vec::new();
         for (port, server) in site.mta.trial_servers()? {
@@ -148,7 +148,8 @@ impl OldAnswers {
             self.networks.compare(&new, plan)?;
             self.routing.compare(&new, plan)?;
 
-            // The logs can have thousands of things, and must not keep the ports closed.
+            // Compare the entries from the logs only while the old site still runs. There can be thousands, which must not keep the
+            // ports closed.
             if place == Place::Beside {
                 self.logged_logins.compare(&new, plan)?;
                 self.recipients.compare(&self.routing, new.server, plan)?;
@@ -176,7 +177,7 @@ impl NewServer<'_> {
         questions.step_by(step).collect()
     }
 
-    /// The answer of `whatif`. A question that it does not take counts as refused mail.
+    /// The answer of `whatif`. A question that `whatif` rejects counts as refused mail.
     fn what_if(
         &self,
         port: u16,

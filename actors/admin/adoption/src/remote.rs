@@ -23,23 +23,23 @@ use crate::{
     target::Target,
 };
 
-/// An IMAP server.
+/// The IMAP server that is adopted.
 pub struct RemoteServer {
-    /// Its name or IP address.
+    /// The server's name or IP address.
     pub host: String,
-    /// Its port, if not the usual one.
+    /// The server's port, if it is not the usual one.
     pub port: Option<u16>,
-    /// `implicit`, `starttls` or `none`.
+    /// How TLS begins: `implicit`, `starttls` or `none`.
     pub tls: String,
     /// The only certificate that is accepted.
     pub certificate: Option<PathBuf>,
     /// The name and the password of an administrator who may log in as any user.
     pub master: Option<(String, String)>,
-    /// The URL of its CalDAV and CardDAV.
+    /// The URL of the server's CalDAV and CardDAV service.
     pub dav: Option<String>,
 }
 
-/// By address.
+/// The users of the `--logins` file, by address.
 type Logins = BTreeMap<String, Login>;
 
 impl RemoteServer {
@@ -69,7 +69,7 @@ impl RemoteServer {
         for login in logins.values().filter(|login| !is_finished(&login.address)) {
             self.plan_user(&mut plan, login);
         }
-        // Another file may have the next users, and the accounts of the last one must stay.
+        // Withdraw nothing: this run may have another file with further users, and the accounts from the last file must stay.
         target.journal.keep_all();
         target.journal.make_steps(&server, &mut plan)?;
 
@@ -179,7 +179,7 @@ impl RemoteServer {
             job.request.request.insert("public".to_owned(), true.into());
             Ok(job)
         })?;
-        // For their read marks.
+        // Copy the readers of shared folders again, to get their read marks.
         copy.run(
             &Vec::from_iter(readers.iter().map(|(address, _)| address.clone())),
             job,
@@ -214,7 +214,8 @@ impl RemoteServer {
         })
     }
 
-    /// A plan reads them into its throw-away server: that is the only way to know what is refused.
+    /// Copies the calendars and address books. Even a plan reads them into its throw-away server: that is the only way to know what is
+    /// refused.
     fn copy_collections(
         &self,
         plan: &mut Plan,
@@ -224,7 +225,7 @@ impl RemoteServer {
         is_finished: &(dyn Fn(&str) -> bool + Sync),
     ) -> anyhow::Result<()> {
         let Some(url) = &self.dav else { return Ok(()) };
-        // Afterwards, an item that is missing here was deleted by its user.
+        // Skip the accounts whose mirror is finished. From then on, an item that is missing here was deleted by its user.
         let logins = Vec::from_iter(logins.values().filter(|login| !is_finished(&login.address)));
         let results = in_parallel(&logins, adoption.parallel, |login| {
             let Some(Password::Clear(password)) = &login.password else {
@@ -262,7 +263,8 @@ impl RemoteServer {
     }
 }
 
-/// What IMAP does not show. These losses need no waiver, because nothing tells whether the old server has any of it.
+/// Reports what cannot be seen over IMAP, such as aliases. These losses need no waiver, because nothing tells whether the old server
+/// has any of it.
 fn plan_unseen(plan: &mut Plan, server: &Server, logins: &Logins) -> anyhow::Result<()> {
     plan.changed(
         "aliases",
@@ -307,7 +309,7 @@ fn plan_read_marks(plan: &mut Plan, copy: &MailCopy<'_>) {
     }
 }
 
-/// Without a shared folder, nothing shows how owners are named.
+/// Plans the settings for the names of folders. Without a shared folder, nothing shows how owners are named.
 fn plan_naming(plan: &mut Plan, naming: &SourceNaming, has_shared: bool) {
     let item = plan.kept(
         "namespace",

@@ -28,13 +28,13 @@ pub(crate) enum Fate {
     Account(String),
     /// The mailbox of a user of the machine who is no user of Dovecot, with the address of the account that takes its place.
     SystemMailbox(String),
-    /// To another server: a smart host, or those of the domain.
+    /// The copy is sent to another server: a smart host, or the MX hosts of the domain.
     Sent {
         to: String,
         by: Option<(String, u16)>,
     },
     Discarded,
-    /// A program or a file.
+    /// The copy is delivered to a program or a file.
     Command(String),
     /// The sender is told to try again, because the mailbox is full.
     Postponed,
@@ -44,7 +44,7 @@ pub(crate) enum Fate {
     Other(String),
 }
 
-/// In order. There are none if the mail is refused or bounces.
+/// The fates of all copies of a message, sorted. Empty if the mail is refused or bounces.
 pub(crate) type Fates = Vec<Fate>;
 
 impl Fate {

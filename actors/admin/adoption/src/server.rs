@@ -16,10 +16,10 @@ use shell::client::Client;
 /// Why an operation has no answer.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
-    /// The server does not do it.
+    /// The server has refused the operation, for this reason.
     #[error("{0}")]
     Refused(String),
-    /// There is no server to ask.
+    /// The server cannot be reached, for this reason.
     #[error("{0}")]
     Gone(String),
 }
@@ -105,7 +105,7 @@ impl Server {
     ) -> Answer {
         let start = |mut socket: UnixStream| match socket.write_all(input) {
             Ok(()) => more(socket),
-            // The server has answered without reading it.
+            // Ignore a failed write: the server has answered without reading all input.
             Err(_) => Ok(()),
         };
         last_part(self.connect()?.ask_with_input(request, start, show))

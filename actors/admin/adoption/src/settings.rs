@@ -38,9 +38,9 @@ pub(crate) struct Setting {
 #[derive(Clone)]
 pub(crate) enum SettingValue {
     Plain(Value),
-    /// A file that the server must read. It gets a copy if it may not.
+    /// A file that the server must read. The server gets a copy if it may not read the original.
     File(Host, PathBuf),
-    /// It gets a file of its own.
+    /// A secret, which is written to a file of its own.
     Secret(String),
 }
 
@@ -65,7 +65,7 @@ impl Listener {
         self.addresses.first().map_or(0, SocketAddr::port)
     }
 
-    /// Adds it to a plan, without the addresses of IPv6 on a machine that has none.
+    /// Adds the listener to a plan, without its IPv6 addresses if the machine has no IPv6.
     pub(crate) fn plan(mut self, plan: &mut Plan, name: String) -> ItemId {
         let has_ipv6 = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok();
         self.addresses.retain(|address| has_ipv6 || address.is_ipv4());
@@ -100,7 +100,7 @@ impl Listener {
 
 pub(crate) struct ConfigFile<'m> {
     path: PathBuf,
-    /// What is on the disk; `None` if the file is new.
+    /// The text that the file has on disk; `None` if the file is new.
     written: Option<String>,
     document: DocumentMut,
     machine: &'m dyn Machine,
@@ -258,7 +258,8 @@ impl<'m> ConfigFile<'m> {
         found.next().map(|(name, _)| name.to_owned())
     }
 
-    /// A server needs a listener, and the administrator one on which to look at the copy.
+    /// Adds the listener `preview` if there is no other. A server needs a listener, and the administrator needs one to look at the
+    /// copied mail.
     fn add_preview(&mut self, plan: &mut Plan) {
         let path = |key: &str| ["listeners", PREVIEW, key].map(str::to_owned);
         if self.errors().iter().any(|error| error.key == "listeners") {
@@ -318,7 +319,7 @@ impl<'m> ConfigFile<'m> {
         self.remove_twins();
         for name in &journal.listeners {
             let path = ["listeners", name, "enabled"].map(str::to_owned);
-            // One that was not possible has no table.
+            // A listener that was not possible has no table in the file.
             if get(&self.document, &path).is_some() {
                 set(&mut self.document, &path, true.into());
             }
@@ -375,7 +376,7 @@ impl<'m> ConfigFile<'m> {
             .unwrap_or_default()
     }
 
-    /// Writes the file, and has a running server use it. If that refuses, the file is as it was.
+    /// Writes the file, and has a running server use it. If the server refuses the new file, the old one is put back.
     pub(crate) fn save(&mut self, server: &Server) -> anyhow::Result<()> {
         let has_new_files = self.write_files()?;
         let text = self.document.to_string();
@@ -415,7 +416,7 @@ impl<'m> ConfigFile<'m> {
         }
     }
 
-    /// Returns whether any was new or different.
+    /// Writes the copied files and the secrets. Returns whether any was new or different.
     fn write_files(&mut self) -> anyhow::Result<bool> {
         let mut is_changed = false;
         for (path, content) in self.files.drain(..) {
@@ -441,7 +442,7 @@ pub(crate) fn reload(server: &Server) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The server runs as another user, whatever the umask is.
+/// Creates the directory of a file so that the server, which runs as another user, can enter it whatever the umask is.
 fn create_parent(path: &Path) -> io::Result<()> {
     let Some(directory) = path.parent().filter(|directory| !directory.exists()) else {
         return Ok(());
@@ -496,7 +497,7 @@ fn set(document: &mut DocumentMut, path: &[String], mut value: Value) {
     }
 }
 
-/// A table that is left empty goes, too.
+/// Removes a setting. A table that is left empty is removed too.
 fn remove(table: &mut dyn TableLike, path: &[String]) {
     let Some((first, rest)) = path.split_first() else {
         return;

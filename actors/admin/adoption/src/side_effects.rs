@@ -11,7 +11,7 @@ use crate::{
     step::Step,
 };
 
-/// The plan must have all its steps and listeners.
+/// Adds the lines about the new server's own behaviour. The plan must have all its steps and listeners.
 pub(crate) fn plan_side_effects(plan: &mut Plan, dovecot: &Dovecot) {
     plan_replies(plan);
     plan_return_paths(plan);
@@ -80,7 +80,7 @@ fn plan_replies(plan: &mut Plan) {
 }
 
 fn plan_return_paths(plan: &mut Plan) {
-    // That item says what changes for a site that has rewritten return paths itself.
+    // The item `exim:srs` already says what changes for a site that has rewritten return paths itself.
     if plan.items.iter().any(|item| item.name == "exim:srs") {
         return;
     }

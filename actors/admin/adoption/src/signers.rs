@@ -18,11 +18,11 @@ const USUAL_RSPAMD_KEY: &str = "/var/lib/rspamd/dkim/$domain.$selector.key";
 struct Key {
     domain: String,
     selector: String,
-    /// As PEM, or why it cannot be read.
+    /// The private key as PEM, or why it cannot be read.
     text: anyhow::Result<String>,
 }
 
-/// The rehearsal shows whether a signature is lost if the keys cannot be read.
+/// Plans rspamd's DKIM keys. If they cannot be read, the rehearsal shows whether a signature is lost.
 pub(crate) fn plan_rspamd(plan: &mut Plan, host: &Host, domains: &BTreeSet<String>) {
     match rspamd_keys(host, domains) {
         Ok(keys) => {
@@ -80,7 +80,7 @@ pub(crate) fn plan_amavis(plan: &mut Plan, host: &Host, domains: &BTreeSet<Strin
     plan_keys(plan, keys, "it is the key of amavis");
 }
 
-/// From a line such as `; key#1 2048 bits, i=dkim, d=example.org, /var/lib/dkim/example.org.pem`.
+/// Reads a key of amavis from a line such as `; key#1 2048 bits, i=dkim, d=example.org, /var/lib/dkim/example.org.pem`.
 fn amavis_key(host: &Host, line: &str) -> Option<Key> {
     let parts = Vec::from_iter(line.strip_prefix("; key#")?.split(", "));
     Some(Key {
@@ -196,7 +196,7 @@ fn rspamd_map(host: &Host, path: Option<&str>) -> anyhow::Result<BTreeMap<String
 }
 
 fn plan_keys(plan: &mut Plan, keys: Vec<Key>, remark: &str) {
-    // The first key has signed there.
+    // Of several keys for a domain, the first is the one that has signed on the old site.
     let mut signing = BTreeSet::new();
     for Key {
         domain,

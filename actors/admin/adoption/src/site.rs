@@ -33,7 +33,7 @@ pub(crate) struct Site {
     pub(crate) dovecot: Dovecot,
     dkim: Option<OpenDkim>,
     pub(crate) options: SiteOptions,
-    /// Read by the first survey. A switch makes another one while the ports are closed.
+    /// The history from the logs, which only the first survey reads. A switch makes another survey while the ports are closed.
     history: OnceLock<Arc<History>>,
 }
 
@@ -123,7 +123,7 @@ pub(crate) fn adopt(
     })
 }
 
-/// A Postfix that was removed has left its configuration behind, so its program decides.
+/// Whether the site's MTA is Exim. A removed Postfix leaves its configuration behind, so the presence of its program decides.
 fn has_exim(adoption: &Adoption, options: &SiteOptions) -> bool {
     let is_named = options.exim.is_some() || options.exim_program.is_some();
     let names_postfix = adoption.postfix.is_some() || options.containers.is_some();

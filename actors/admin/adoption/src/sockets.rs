@@ -31,7 +31,7 @@ pub(crate) fn on_port(host: &Host, name: &str, port: u16) -> Vec<String> {
     owners(&inodes)
 }
 
-/// The same for a Unix socket.
+/// Like [`on_port`], for a Unix socket.
 pub(crate) fn at_path(host: &Host, path: &Path) -> Vec<String> {
     let (Ok(socket), Some(network)) = (host.metadata(path), host.network()) else {
         return Vec::new();
@@ -69,7 +69,8 @@ pub(crate) fn listening_of(process: Process) -> Vec<SocketAddr> {
     addresses
 }
 
-/// From a text such as `0100007F:0019`. The kernel prints each four bytes of the address as a number of this machine.
+/// Parses a socket address from a text such as `0100007F:0019`. The kernel prints each four bytes of the address as a number in this
+/// machine's byte order.
 fn socket_address(text: &str) -> Option<SocketAddr> {
     let (digits, port) = text.split_once(':')?;
     let mut bytes = Vec::new();

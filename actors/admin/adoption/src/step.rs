@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::server::{Failure, Server, strings};
 
-/// A state that the server is to have. They are brought about in the order of the variants.
+/// A state that the server is to have. Steps are brought about in the order of the variants.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(crate) enum Step {
     Domain {
@@ -46,7 +46,7 @@ pub(crate) enum Step {
         domain: String,
         of: String,
     },
-    /// Without targets, its mail is discarded.
+    /// An alias with its targets. Without targets, its mail is discarded.
     Alias {
         address: String,
         targets: Vec<String>,
@@ -113,7 +113,7 @@ pub(crate) struct Vacation {
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(crate) enum Password {
-    /// As a file of Dovecot has it, with its scheme.
+    /// A password hash as Dovecot's files have it, with its scheme.
     Hash(String),
     Clear(String),
 }
@@ -126,7 +126,7 @@ pub(crate) struct Withdrawal {
 }
 
 impl Step {
-    /// What it is about. A later step with the same key replaces it.
+    /// A key that says what the step is about. A later step with the same key replaces this one.
     pub(crate) fn key(&self) -> String {
         match self {
             Self::Domain { domain } => format!("domain {domain}"),
@@ -161,7 +161,7 @@ impl Step {
         }
     }
 
-    /// Whether steps of its kind can be made at the same time. Others may share a record.
+    /// Whether steps of this kind can be made at the same time. Others may share a record.
     pub(crate) const fn is_independent(&self) -> bool {
         matches!(
             self,
@@ -174,7 +174,7 @@ impl Step {
         )
     }
 
-    /// Whether a hash of it would help to guess a password.
+    /// Whether the step contains a cleartext password, so that a hash of the step would help to guess the password.
     pub(crate) fn has_clear_password(&self) -> bool {
         match self {
             Self::Password {
@@ -187,7 +187,7 @@ impl Step {
         }
     }
 
-    /// Domains, keys and mail are never deleted: an account that has gone is only suspended.
+    /// The operation that undoes this step. Domains, keys and mail are never deleted: an account that has gone is only suspended.
     pub(crate) fn withdrawal(&self) -> Option<Withdrawal> {
         let (operation, fields) = match self {
             Self::Account { address, .. } => (
@@ -362,7 +362,7 @@ fn make_account(server: &Server, address: &str, name: Option<&str>) -> Result<()
             .map(drop);
     };
 
-    // That is how it was withdrawn.
+    // An account that refuses mail was suspended by the withdrawal of this step, so resume it.
     if known.get("incoming_mail").is_some_and(|mail| mail == "refused") {
         server.ask("account resume", json!({"address": address}))?;
     }
@@ -372,7 +372,7 @@ fn make_account(server: &Server, address: &str, name: Option<&str>) -> Result<()
     Ok(())
 }
 
-/// Adding a name that the account has is refused.
+/// Adds a login name unless the account has it already, because the server refuses to add it twice.
 fn make_login_name(server: &Server, address: &str, name: &str) -> Result<(), Failure> {
     let known = shown(server, address, "login_names")?;
     if strings(Some(&known)).contains(&name) {
@@ -408,7 +408,7 @@ fn make_quota(
         .map(drop)
 }
 
-/// Any earlier rule goes first: giving a sender the rule that it has is refused.
+/// Sets the rule for a sender. Any earlier rule is removed first, because the server refuses to set a rule that the sender has already.
 fn make_sender_rule(server: &Server, operation: &str, sender: &str) -> Result<(), Failure> {
     server.look_up("sender remove", json!({"sender": sender}))?;
     server.ask(operation, json!({"sender": sender})).map(drop)

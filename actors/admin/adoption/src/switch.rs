@@ -36,10 +36,10 @@ use crate::{
     target::Target,
 };
 
-/// How the names of the items begin that would make the switch fail. Nothing waives them.
+/// The name prefix of the plan's items that would make the switch fail. They cannot be waived.
 pub(crate) const BLOCKER: &str = "switch:";
 
-/// The ports are closed when a round of catching up has taken less than this, or after so many rounds.
+/// The ports are closed when a round of catching up has taken less than this, or after the maximum number of rounds.
 const SHORT_ROUND: Duration = Duration::from_secs(3);
 const MAX_ROUNDS: usize = 5;
 /// How long the server may take to answer on a port.
@@ -112,7 +112,7 @@ pub(crate) fn run(
         }
     };
 
-    // Before the point of no return, because a run that only completes the switch has no answers of the old site.
+    // Begin the watch before the point of no return, because a run that only completes the switch has no answers of the old site.
     let watch = begin_watch(&target.server, &switch.survey, answers);
     let readers = switch.readers();
     site.report(&mut switch.survey, &switch.copy);
@@ -163,7 +163,8 @@ impl Switch<'_> {
         sessions.copy(&mut self.copy, &accounts)
     }
 
-    /// Returns when the ports were closed, or `None` if something has turned out not to be possible.
+    /// Closes the old ports, copies what has changed, and compares both sites. Returns the time at which the ports were closed, or
+    /// `None` if something has turned out not to be possible.
     fn close_and_compare(
         &mut self,
         target: &mut Target<'_>,
@@ -225,7 +226,7 @@ impl Switch<'_> {
         Ok((!has_obstacles(&mut self.survey.plan, self.adoption)).then_some(closed_at))
     }
 
-    /// They hold the ports of the machine until they stop, and afterwards nothing in them can be asked.
+    /// Stops the containers. They hold the ports of the machine until they stop, and afterwards nothing in them can be asked.
     fn stop_containers(&mut self, containers: &Containers, target: &mut Target<'_>) -> anyhow::Result<()> {
         let readers = self.readers();
         Sessions::new(&self.site.dovecot, &self.survey.users).copy(&mut self.copy, &readers)?;
@@ -302,7 +303,7 @@ pub(crate) fn reopen(
     }
     machine.say("opening the old site again");
 
-    // A run that was killed may have written the file and not told the server. If that has died, it has no ports either.
+    // A run that was killed may have written the file and not told the server. If the server has died, it has no ports either.
     if let Err(error) = target.close_twins().and_then(|()| reload(&target.server)) {
         machine.say(&format!("{error:#}"));
     }
@@ -413,7 +414,8 @@ fn finish_containers(
     Ok(outcome)
 }
 
-/// What needs no closed ports. `readers` are the accounts that get a last look; all, if that is not known.
+/// The last steps of a switch, which need no closed ports. `readers` are the accounts that are copied one last time; all accounts, if
+/// they are not known.
 fn finish(
     site: &Site,
     adoption: &Adoption,
@@ -447,7 +449,7 @@ fn finish(
         .push(target.server.train_filters(&site.dovecot.source())?);
     outcome.is_done = !has_obstacles(plan, adoption);
 
-    // It is needed to mend what has failed.
+    // Disable Dovecot only after a successful switch, because it is needed to mend what has failed.
     if outcome.is_done {
         system::disable(plan, "dovecot", site.dovecot.is_of_system());
         site.dovecot.stop()?;

@@ -16,12 +16,12 @@ use crate::{
 pub(crate) struct Target<'m> {
     pub(crate) server: Server,
     pub(crate) journal: Journal,
-    /// `None` in a rehearsal, and for a server without a configuration file.
+    /// The path of the server's configuration file. `None` in a rehearsal, and for a server without a configuration file.
     config: Option<PathBuf>,
     machine: &'m dyn Machine,
-    /// Those of a throw-away server, which has them from its start.
+    /// The twins (test copies of the listeners) of a throw-away server, which has them from its start.
     twins: Vec<Twin>,
-    /// In this order, so that the server ends before its files go.
+    /// The throw-away server and its directory. They are dropped in this order, so that the server ends before its files are removed.
     rehearsal: Option<(Rehearsal, TempDir)>,
 }
 

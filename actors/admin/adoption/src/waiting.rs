@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::server::{Failure, Server, request};
 
-/// Recipients of one message here. An alias among them may have several.
+/// The most recipients of one message in the new queue. An alias among them may expand to several more.
 const RECIPIENTS_AT_ONCE: usize = 200;
 
 /// A message as the server takes it.
@@ -19,7 +19,7 @@ pub(crate) struct Waiting {
 }
 
 impl Waiting {
-    /// The server knows the id, so a repetition adds nothing.
+    /// Adds the message to the new server's queue. The server remembers the id, so a repetition adds nothing.
     pub(crate) fn import(&self, server: &Server) -> Result<(), Failure> {
         for (number, to) in self.to.chunks(RECIPIENTS_AT_ONCE).enumerate() {
             let fields = json!({"id": format!("{}.{number}", self.id), "from": self.from, "to": to, "size": self.text.len()});

@@ -15,11 +15,11 @@ pub(crate) struct Decisions {
     pub(crate) refusal: Option<Refusal>,
     /// The DNS names of the DKIM keys that sign the message.
     pub(crate) signed_by: Vec<String>,
-    /// After aliases. Empty if the message is refused.
+    /// The recipients after aliases are expanded. Empty if the message is refused.
     pub(crate) recipients: Vec<Recipient>,
 }
 
-/// `Display` gives the server's words.
+/// A refusal in the answer of `whatif`. `Display` gives the server's words.
 pub(crate) struct Refusal {
     code: RefusalCode,
     text: String,

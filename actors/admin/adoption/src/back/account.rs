@@ -3,7 +3,7 @@
 //! A message of Dovecot is deleted only if all of these hold. Then the new server had it, and its user has deleted or moved it.
 //! - Its folder is the one that was copied, by its GUID and its UIDVALIDITY, and that copy was complete.
 //! - Its UID is below the UIDNEXT of that copy.
-//! - It is no message of the mailbox that has gone into this folder.
+//! - It does not match a message of the mailbox that has gone into this folder.
 //! - Dovecot has every message that the account has now.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,8 @@ use crate::{
     server::Server,
 };
 
-/// Renaming a folder frees a name and moves the folders below it, so further ones may follow. What is left then is copied instead.
+/// How many rounds of renaming folders are made. A renaming frees a name and moves the folders below it, so further renamings may
+/// become possible. Whatever is left after the last round is copied instead.
 const RENAMING_ROUNDS: usize = 4;
 
 /// The GUID of each folder of Dovecot that was copied, by the name that it had then. A repetition finds renamed folders by it.
@@ -34,7 +35,7 @@ pub(super) struct Account<'a> {
     /// The account's address on the server, which is not the user's after a renaming.
     pub(super) address: &'a str,
     pub(super) user: &'a User,
-    /// Whether the public folders are meant, which this user only opens.
+    /// Whether this stands for the public folders, which this user only serves to open, and not for the user's own mail.
     pub(super) is_public: bool,
 }
 
@@ -55,7 +56,7 @@ pub(super) struct Brought {
     cleanups: Vec<Cleanup>,
 }
 
-/// What must go from one folder.
+/// What must be removed from one of Dovecot's folders.
 struct Cleanup {
     folder: OldFolder,
     deleted: BTreeSet<u32>,
@@ -117,7 +118,7 @@ impl<'a> Account<'a> {
         Ok(guids)
     }
 
-    /// Whether the account is still as it was when it was brought.
+    /// Whether the account is still as it was when it was copied back.
     pub(super) fn is_unchanged(&self, brought: &Brought) -> bool {
         self.contents()
             .is_ok_and(|contents| version_of(&contents) == brought.version)
@@ -139,7 +140,7 @@ impl<'a> Account<'a> {
 
         let mut inbox_ids = None;
         for mailbox in &contents.mailboxes {
-            // The new server makes Junk and the like by itself.
+            // Skip a special folder, such as Junk, that the new server has made by itself and that has never had mail.
             if mailbox.has_special_use && mailbox.uid_next == 1 && folders.named(&mailbox.name).is_none() {
                 continue;
             }
@@ -228,7 +229,7 @@ impl Brought {
     ) {
         self.added += copied.added;
         self.flagged += copied.flagged;
-        // An interrupted run may have added them.
+        // Count the account as changed if it has any new messages, because an interrupted run may have added them to Dovecot already.
         self.is_changed |= mailbox.messages.iter().any(|message| !message.is_mirrored);
         for (uid, error) in copied.failures {
             self.failures
@@ -306,7 +307,7 @@ impl Brought {
 }
 
 impl Cleanup {
-    /// Returns the number of messages that were deleted.
+    /// Cleans up one folder on Dovecot, and returns the number of messages that were deleted.
     fn run(&self, folders: &mut Folders<'_>, may_delete: bool) -> anyhow::Result<usize> {
         let name = quoted(&self.folder.written);
         folders.select(&self.folder)?;
@@ -323,11 +324,11 @@ impl Cleanup {
             .run_for(&self.deleted, "UID STORE {} +FLAGS.SILENT (\\Deleted)")?;
         folders.session.run_for(&self.deleted, "UID EXPUNGE {}")?;
 
-        // Mail that has arrived on Dovecot later keeps its folder alive.
+        // A deleted folder stays on Dovecot if mail has arrived in it there since.
         if self.is_gone && folders.select(&self.folder)? == 0 {
             folders.session.run("UNSELECT")?;
             match folders.session.run(format!("DELETE {name}")) {
-                // Some formats keep a folder that has others below it. It is empty now.
+                // Some of Dovecot's mailbox formats refuse to delete a folder that has others below it. The folder is empty now.
                 Err(error) if error.is::<Refused>() => {}
                 deleted => drop(deleted?),
             }
@@ -342,7 +343,7 @@ fn rename_folders(
     contents: &AccountContents,
     origins: &BTreeMap<String, &CopiedFolder>,
 ) -> anyhow::Result<bool> {
-    // In the order of the new names, so that a folder comes before those below it.
+    // Rename in the order of the new names, so that a folder comes before those below it.
     let mut wanted = BTreeMap::new();
     for (guid, origin) in origins {
         if let Some(mailbox) = contents
@@ -368,12 +369,13 @@ fn rename_folders(
     Ok(has_renamed)
 }
 
-/// Late mail of a deleted folder can make a second folder point to a mailbox, so the id alone does not tell.
+/// Whether a mailbox is the copy of a folder. The id alone does not tell, because late mail for a deleted folder can make a second
+/// folder point to the same mailbox.
 fn is_copy_of(mailbox: &CurrentMailbox, origin: &CopiedFolder) -> bool {
     mailbox.id == origin.mailbox && mailbox.uid_validity == origin.uid_validity
 }
 
-/// Each change of a mailbox or a message changes this.
+/// A version of an account's contents, which changes with each change of a mailbox or a message.
 fn version_of(contents: &AccountContents) -> Vec<(String, String, u64)> {
     let mailboxes = contents.mailboxes.iter();
     mailboxes

@@ -12,9 +12,9 @@ use crate::dovecot::{MailWriter, Refused};
 /// A folder of Dovecot.
 #[derive(Clone)]
 pub(super) struct OldFolder {
-    /// As the new server stores it, with `/` between the levels.
+    /// The folder's name as the new server stores it, with `/` between the levels.
     pub(super) name: String,
-    /// As Dovecot writes it, in UTF-8.
+    /// The folder's name as Dovecot writes it, in UTF-8.
     pub(super) written: String,
     /// Dovecot's id of the folder, which a renaming does not change.
     pub(super) guid: String,
@@ -126,7 +126,7 @@ impl<'d> Folders<'d> {
         })
     }
 
-    /// `None` for a folder of another owner than this session's.
+    /// Converts a folder name of Dovecot to the new server's form. `None` for a folder of another owner than this session's.
     fn name_of(&self, written: &str) -> Option<String> {
         let stored = self.naming.stored(&self.naming.swapped(written), "");
         if self.is_further_public(written) {
@@ -164,7 +164,7 @@ impl<'d> Folders<'d> {
         self.all.iter().find(|folder| folder.guid == guid)
     }
 
-    /// Returns whether Dovecot has renamed the folder. The folders below it go with it.
+    /// Renames a folder. Returns whether Dovecot has renamed the folder. The folders below it go with it.
     pub(super) fn rename(&mut self, folder: &OldFolder, name: &str) -> anyhow::Result<bool> {
         let command = format!(
             "RENAME {} {}",
@@ -178,18 +178,18 @@ impl<'d> Folders<'d> {
         }
     }
 
-    /// The folder of this name, which is created if need be. One that never had a message gets this UIDVALIDITY.
+    /// The folder of this name, which is created if need be. A folder that never had a message gets this UIDVALIDITY.
     pub(super) fn ensure(&mut self, name: &str, uid_validity: u32) -> anyhow::Result<OldFolder> {
         if self.named(name).is_none() {
             self.session
                 .run(format!("CREATE {}", quoted(&self.written(name))))?;
-            // Some formats also create the levels above it.
+            // List the folders again, because some of Dovecot's mailbox formats also create the parents of the new folder.
             self.refresh()?;
         }
         let folder = self.all.iter_mut().find(|folder| folder.name == name);
         let folder = folder.context("Dovecot does not list the folder that it has created")?;
 
-        // In some formats a new UIDVALIDITY empties the folder, so no folder that was ever used gets one.
+        // In some of Dovecot's mailbox formats a new UIDVALIDITY empties the folder, so no folder that was ever used gets one.
         if folder.uid_next == 1 && folder.uid_validity != uid_validity {
             self.session
                 .update_folder(&folder.written, "--uid-validity", uid_validity.into())?;
@@ -198,7 +198,7 @@ impl<'d> Folders<'d> {
         Ok(folder.clone())
     }
 
-    /// Returns the number of its messages.
+    /// Selects a folder, and returns the number of its messages.
     pub(super) fn select(&mut self, folder: &OldFolder) -> anyhow::Result<u32> {
         let responses = self.session.run(format!("SELECT {}", quoted(&folder.written)))?;
         let uid_validity = responses
@@ -248,7 +248,7 @@ fn decoded(name: &ResponseItem) -> String {
     utf7::decode(&text).unwrap_or_else(|| text.into_owned())
 }
 
-/// A name for a command. Modified UTF-7 has no line ends.
+/// Encodes and quotes a folder name for an IMAP command. A quoted string is enough, because modified UTF-7 has no line ends.
 pub(super) fn quoted(written: &str) -> String {
     let encoded = utf7::encode(written);
     format!("\"{}\"", encoded.replace('\\', "\\\\").replace('"', "\\\""))

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{dovecot::Dovecot, mail::FAILED, plan::Plan, program::in_parallel, server::Server};
 
-/// How often an account is brought, if it keeps changing although the ports are closed.
+/// How often an account is copied back, if it keeps changing although the ports are closed.
 const ATTEMPTS: usize = 3;
 
 /// The accounts that Dovecot has users for, and the public folders.
@@ -20,7 +20,7 @@ pub(super) struct Accounts<'a> {
 }
 
 impl<'a> Accounts<'a> {
-    /// An account that has mail and no user on Dovecot becomes an item.
+    /// Finds the accounts to copy back. An account that has mail but no user on Dovecot is reported in the plan.
     pub(super) fn find(
         server: &'a Server,
         dovecot: &'a Dovecot,
@@ -68,7 +68,7 @@ impl<'a> Accounts<'a> {
         Ok(Self { accounts, threads })
     }
 
-    /// Adds the GUIDs of the accounts that have none yet. An account that Dovecot cannot open becomes an item, and is left out.
+    /// Adds the GUIDs of the accounts that have none yet. An account that Dovecot cannot open is reported in the plan, and is left out.
     pub(super) fn find_origins(&mut self, guids: &mut BTreeMap<String, Guids>, plan: &mut Plan) {
         let results = in_parallel(&self.accounts, self.threads, Account::find_origins);
         for (account, result) in std::mem::take(&mut self.accounts).into_iter().zip(results) {

@@ -18,7 +18,7 @@ use crate::{
 /// The flags of Dovecot's messages, by UID.
 type OldFlags = BTreeMap<u32, Vec<String>>;
 
-/// One mailbox on its way into one folder.
+/// The copying of one mailbox of the new server into one folder of Dovecot.
 pub(super) struct FolderCopy<'c, 'd> {
     pub(super) server: &'c Server,
     pub(super) address: &'c str,
@@ -27,7 +27,7 @@ pub(super) struct FolderCopy<'c, 'd> {
     pub(super) folder: OldFolder,
     /// Whether the mailbox was copied from this very folder, so that its mirrored messages have the same UIDs there.
     pub(super) is_origin: bool,
-    /// Whether that copy may have left keywords out, which must then stay on Dovecot.
+    /// Whether the original copy from Dovecot may have left keywords out, which must then stay on Dovecot.
     pub(super) keeps_keywords: bool,
 }
 
@@ -85,7 +85,7 @@ impl FolderCopy<'_, '_> {
         Ok(copied)
     }
 
-    /// Selects the folder.
+    /// Selects the folder, and lists the flags of its messages.
     fn list_flags(&mut self) -> anyhow::Result<OldFlags> {
         let mut old = OldFlags::new();
         if self.folders.select(&self.folder)? == 0 {
@@ -146,7 +146,7 @@ impl FolderCopy<'_, '_> {
         Ok(())
     }
 
-    /// Returns the UID that the message has on Dovecot.
+    /// Finds a message among Dovecot's candidates, or else adds it. Returns the UID that the message has on Dovecot.
     fn find_or_add(
         &mut self,
         message: &CurrentMessage,
@@ -224,7 +224,8 @@ impl FolderCopy<'_, '_> {
         Ok(uid)
     }
 
-    /// Under another UIDVALIDITY, the UIDs of the new server mean nothing to clients.
+    /// Raises the folder's UIDNEXT, but only if it has the mailbox's UIDVALIDITY. Under another UIDVALIDITY, the UIDs of the new server
+    /// mean nothing to clients.
     fn raise_uid_next(&mut self, uid: u32) -> anyhow::Result<()> {
         if uid > self.folder.uid_next && self.folder.uid_validity == self.mailbox.uid_validity {
             self.folders
@@ -235,7 +236,7 @@ impl FolderCopy<'_, '_> {
         Ok(())
     }
 
-    /// Returns how many messages had other flags.
+    /// Gives Dovecot's messages the flags that they have on the new server. Returns how many messages had other flags.
     fn copy_flags(&mut self, old: &OldFlags, pairs: &BTreeMap<u32, u32>) -> anyhow::Result<usize> {
         let messages = self.mailbox.messages.iter();
         let current = BTreeMap::from_iter(messages.map(|message| (message.uid, &message.flags)));
@@ -286,7 +287,7 @@ fn folded(flags: &[String]) -> BTreeSet<String> {
     flags.iter().map(|flag| flag.to_lowercase()).collect()
 }
 
-/// Dovecot sends CRLF for each line end and 0x80 for NUL, whatever it was given.
+/// Hashes a message without the bytes that Dovecot changes: it sends CRLF for each line end and 0x80 for NUL, whatever it was given.
 fn digest_of(text: &[u8]) -> blake3::Hash {
     let mut plain = text.to_vec();
     plain.retain(|byte| !matches!(byte, b'\r' | 0 | 0x80));

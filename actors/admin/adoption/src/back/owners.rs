@@ -1,7 +1,7 @@
 //! Finds the user of Dovecot to whom each account belongs, and names the users who can log in again.
 //!
-//! An address does not tell: an account can be renamed, and the address of a deleted one can be given to another person. So the
-//! switch records the id of each user's account.
+//! The address alone does not identify the user: an account can be renamed, and the address of a deleted one can be given to another
+//! person. So the switch records the id of each user's account.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -86,7 +86,8 @@ fn all_accounts(server: &Server) -> anyhow::Result<Vec<Shown>> {
 }
 
 impl<'u> Owners<'u> {
-    /// `source` names Dovecot in the list of mirrors. Each doubt about an owner becomes an item.
+    /// Matches the accounts with Dovecot's users. `source` names Dovecot in the list of mirrors. Each doubt about an owner is reported
+    /// in the plan.
     pub(super) fn find(
         server: &Server,
         source: &str,

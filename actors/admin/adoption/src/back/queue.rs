@@ -1,7 +1,7 @@
 //! Hands the queue of the new server to the old MTA.
 //!
 //! Messages are first put on hold, so that none is delivered into a mailbox that has already gone back. Each is deleted here after the
-//! old MTA has taken it. A kill between the two sends that one message twice.
+//! old MTA has taken it. A crash between the two steps sends that one message twice.
 
 use std::{collections::BTreeSet, env, fs, path::Path};
 
@@ -22,7 +22,7 @@ use crate::{
 
 /// The most messages that `queue list` shows at once.
 const PAGE: u64 = 100_000;
-/// Messages that one request names.
+/// The most messages that one request names.
 const NAMED_AT_ONCE: usize = 200;
 
 /// The ids of messages in the queue of the new server.
@@ -87,7 +87,7 @@ pub(super) fn is_idle(server: &Server) -> bool {
     rows(server).is_ok_and(|rows| rows.iter().all(|row| row.state != "due"))
 }
 
-/// `None` if the message has left the queue meanwhile.
+/// Exports a queued message. `None` if the message has left the queue meanwhile.
 fn export(server: &Server, id: &str, no_text: bool) -> anyhow::Result<Option<Exported>> {
     match server.ask("queue export", json!({"message": id, "no_text": no_text})) {
         Err(Failure::Refused(_)) if !waiting(server)?.contains(id) => Ok(None),
@@ -115,7 +115,7 @@ pub(super) fn check_spool(socket: &Path, plan: &mut Plan) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// The messages that can go to the old MTA. The others become items.
+/// The messages that can go to the old MTA. The others are reported in the plan.
 pub(super) fn movable(server: &Server, progress: &Progress, plan: &mut Plan) -> anyhow::Result<MessageIds> {
     let rows = rows(server)?;
     let of_root = rows.iter().filter(|row| row.waits_for_receiver());
@@ -191,7 +191,7 @@ pub(super) fn change(server: &Server, operation: &str, ids: &MessageIds) -> anyh
         if server.look_up(operation, json!({"message": part}))?.is_some() {
             continue;
         }
-        // One message that has just been delivered fails the whole request.
+        // Retry the messages one by one, because a single message that has just been delivered fails the whole request.
         for id in part {
             server.look_up(operation, json!({"message": [id]}))?;
         }
@@ -199,7 +199,8 @@ pub(super) fn change(server: &Server, operation: &str, ids: &MessageIds) -> anyh
     Ok(())
 }
 
-/// Returns the number of messages that the old MTA has taken. One that it refuses stays on hold, and becomes an item.
+/// Hands the messages to the old MTA, and returns how many it has taken. A message that it refuses stays on hold, and is reported in
+/// the plan.
 pub(super) fn hand_over(
     server: &Server,
     mta: &dyn Mta,

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use super::Dovecot;
 
-/// In 2.4 these may be blocks, with `word = yes` for each of their words.
+/// The settings that are lists of words. In Dovecot 2.4 they may be written as blocks, with `word = yes` for each of their words.
 const LISTS: [&str; 4] = ["protocols", "mail_plugins", "auth_mechanisms", "listen"];
 
-/// Service, listener, port and `ssl`. Dovecot 2.4 does not print them.
+/// Dovecot's default listeners, each as service, listener, port and `ssl`. Dovecot 2.4 does not print them.
 const USUAL_LISTENERS: [(&str, &str, &str, &str); 7] = [
     ("imap", "imap", "143", "no"),
     ("imap", "imaps", "993", "yes"),
@@ -25,16 +25,16 @@ const RENAMED: [(&str, &str); 3] = [
     ("ssl_server_key_file", "ssl_key"),
 ];
 
-/// A setting.
+/// A setting as `doveconf` prints it, with the sections around it.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Written {
-    /// The outermost section with a name, such as `protocol imap`. In 2.3 also one without.
+    /// The outermost section with a name, such as `protocol imap`. In Dovecot 2.3 it may also be a section without a name.
     pub(super) section: String,
-    /// All sections, such as `service/imap-login/inet_listener/imap/`.
+    /// The path of all enclosing sections, such as `service/imap-login/inet_listener/imap/`.
     path: String,
     pub(super) name: String,
     pub(super) value: String,
-    /// Whether it begins a section: the name is its kind, and the value its name.
+    /// Whether this line begins a section: the name is its kind, and the value its name.
     pub(super) is_section: bool,
 }
 
@@ -64,7 +64,8 @@ pub(super) fn parse(text: &str) -> Vec<Written> {
     found
 }
 
-/// A block without a name is a list, or the beginning of the names in it. A section's own kind is left out of those.
+/// Builds a setting from a line inside the `open` blocks. A block without a name is either a list, or a prefix for the names of the
+/// settings in it. The enclosing section's own kind is left out of those names.
 fn setting(open: &[(&str, String)], name: &str, mut value: String) -> Option<Written> {
     let name = match open.last() {
         Some((list, _)) if LISTS.contains(list) => {
@@ -115,7 +116,7 @@ pub(super) fn unquoted(value: &str) -> String {
 }
 
 impl Dovecot {
-    /// Takes the output of `doveconf -a`.
+    /// Reads the output of `doveconf -a` of Dovecot 2.4.
     pub(super) fn read_version_2_4(&mut self, text: &str) {
         for (service, listener, port, ssl) in USUAL_LISTENERS {
             let list = format!("service/{service}-login/inet_listener");
@@ -181,7 +182,8 @@ impl Dovecot {
         }
     }
 
-    /// A setting of 2.4 in a section such as `passdb/sql`, or else outside of all. In the section, its name may lack the beginning.
+    /// A setting of 2.4 in a section such as `passdb/sql`, or else outside of all sections. Inside the section, the name may lack the
+    /// section's kind as a prefix.
     pub(super) fn inherited(&self, section: &str, name: &str) -> &str {
         let kind = section.split('/').next().unwrap_or_default();
         let short = name.strip_prefix(&format!("{kind}_")).unwrap_or(name);

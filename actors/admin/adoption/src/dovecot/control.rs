@@ -25,7 +25,7 @@ impl Dovecot {
             .process_of_file(&Path::new(self.get("base_dir")).join("master.pid"), "dovecot")
     }
 
-    /// Whether it is the one that the system starts.
+    /// Whether this Dovecot is the one that the system starts.
     pub(crate) fn is_of_system(&self) -> bool {
         !self.host.is_container() && self.file == Path::new(crate::USUAL_DOVECOT)
     }
@@ -86,13 +86,13 @@ impl Dovecot {
         self.rows(&["process", "status"]).map(drop)
     }
 
-    /// Starts it with none of its protocols, so that only sessions on a pipe reach the mail. A running one is stopped first.
+    /// Starts Dovecot with none of its protocols, so that only sessions on a pipe reach the mail. A running Dovecot is stopped first.
     pub(crate) fn start_without_ports(&self) -> anyhow::Result<()> {
         self.stop()?;
         self.start_with(self.command("dovecot", &["-o", "protocols="]))
     }
 
-    /// Starts it as the machine would, unless it runs.
+    /// Starts Dovecot as the machine would at boot, unless it is running already.
     pub(crate) fn start(&self) -> anyhow::Result<()> {
         if self.is_running() {
             return Ok(());

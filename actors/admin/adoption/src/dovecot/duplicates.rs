@@ -28,7 +28,7 @@ impl Dovecot {
         leave_out_collisions(plan, users);
     }
 
-    /// Those who can neither log in nor have mail, such as the user `vmail` who owns the mail of others.
+    /// Leaves out the users who can neither log in nor have mail, such as the user `vmail` who owns the mail of others.
     fn leave_out_unused(&self, plan: &mut Plan, users: &mut Vec<User>) {
         let is_unused = |user: &mut User| {
             if user.entry == Entry::Missing {
@@ -99,7 +99,8 @@ fn twins_of_system_users(users: &[User]) -> BTreeMap<String, String> {
     twins
 }
 
-/// `second_names` has the login of the owner for each login that is only a second name.
+/// Merges logins that are only a second name into their owner's account. `second_names` has the login of the owner for each login that
+/// is only a second name.
 fn merge_second_names(plan: &mut Plan, users: &mut Vec<User>, second_names: &BTreeMap<String, String>) {
     let seconds = Vec::from_iter(users.extract_if(.., |user| second_names.contains_key(&user.login)));
     for second in seconds {
@@ -121,7 +122,7 @@ fn merge_second_names(plan: &mut Plan, users: &mut Vec<User>, second_names: &BTr
 }
 
 impl User {
-    /// `password` is the one that Dovecot has for the name, if that is known.
+    /// Adds a further login name to this user. `password` is the one that Dovecot has for the name, if that is known.
     pub(super) fn add_login_name(&mut self, plan: &mut Plan, name: &str, password: Option<&Password>) {
         if password.is_some() && self.password.is_some() && password != self.password.as_ref() {
             let address = &self.address;
@@ -136,7 +137,7 @@ impl User {
     }
 }
 
-/// Some sites list master users and catch-alls, so that a lookup finds them.
+/// Leaves out master users and catch-alls, which some sites list as users only so that a lookup finds them.
 fn leave_out_placeholders(plan: &mut Plan, users: &mut Vec<User>, masters: &BTreeSet<String>) {
     for user in users.extract_if(.., |user| {
         user.login.starts_with('@') || user.password.is_none() && masters.contains(&user.login.to_lowercase())
@@ -148,7 +149,8 @@ fn leave_out_placeholders(plan: &mut Plan, users: &mut Vec<User>, masters: &BTre
     }
 }
 
-/// `alice` and `alice@example.org` may be two people. The one whose login is the address gets the account.
+/// Leaves out users whose addresses collide: `alice` and `alice@example.org` may be two people. The one whose login is the address gets
+/// the account.
 fn leave_out_collisions(plan: &mut Plan, users: &mut Vec<User>) {
     let mut taken = BTreeSet::from_iter(
         users

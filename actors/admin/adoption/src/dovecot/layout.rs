@@ -11,7 +11,7 @@ use crate::{
     program,
 };
 
-/// RFC 9051 §6.3.9: an empty name asks for the separator. It opens no mailbox.
+/// The IMAP commands that ask for the folder separator, by a LIST with an empty name (RFC 9051 §6.3.9). They open no mailbox.
 const SEPARATOR_QUESTION: &[u8] = b"a LIST \"\" \"\"\r\nb LOGOUT\r\n";
 
 impl User {
@@ -20,7 +20,7 @@ impl User {
         field(&self.fields, "mail").split(':')
     }
 
-    /// `None` if the path has variables, or is relative.
+    /// Makes a path of the user's settings absolute, by expanding `~`. `None` if the path has variables, or is relative.
     fn absolute(&self, path: &str) -> Option<PathBuf> {
         let path = match path.strip_prefix('~') {
             Some(_) if self.home().is_empty() => return None,
@@ -46,7 +46,7 @@ impl User {
         }
     }
 
-    /// Users with the same result have the same separator.
+    /// The values that determine a user's mailbox layout. Users with the same values have the same folder separator.
     fn layout(&self) -> [&str; 4] {
         [
             self.location_parts().next().unwrap_or_default(),
@@ -66,13 +66,14 @@ impl Dovecot {
             user.absolute("~"),
             user.mail_directory(),
             user.inbox_path(),
-            // Where a Dovecot without a location looks.
+            // Where a Dovecot without a configured mail location looks for the user's mail.
             Some(Path::new("/var/mail").join(&user.login)),
         ];
         !user.home().is_empty() && places.iter().flatten().all(|path| !self.host.exists(path))
     }
 
-    /// The separator that most users see in their IMAP sessions. The other users get an item. `None` if no session has answered.
+    /// The separator that most users see in their IMAP sessions. The other users are reported in the plan. `None` if no session has
+    /// answered.
     pub(super) fn ask_separator(&self, plan: &mut Plan, users: &[User]) -> Option<String> {
         let mut by_layout = BTreeMap::<_, Vec<&User>>::new();
         for user in users.iter().filter(|user| user.has_mailbox()) {

@@ -16,10 +16,10 @@ use crate::{
 /// The server's limit of further names for one account.
 const MAX_NAMES: usize = 20;
 
-/// The item for names that stop working.
+/// The id of the plan's item for login names that stop working.
 pub(crate) const LOST_NAMES: &str = "logins:unlisted";
 
-/// Whose name a name is.
+/// The user to whom a login name belongs.
 pub(super) enum Bearer {
     /// The user with this index.
     User(usize),
@@ -91,7 +91,7 @@ impl Dovecot {
         Ok(())
     }
 
-    /// For each of these names that logs in, whose name it is. The logins of the users themselves are left out.
+    /// For each of these names that logs in, finds the user to whom it belongs. The logins of the users themselves are left out.
     pub(super) fn find_bearers(
         &self,
         users: &[User],

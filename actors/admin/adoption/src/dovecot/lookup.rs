@@ -32,7 +32,7 @@ pub(super) enum Answer {
     LogsIn(String),
     /// The name has the field `nologin`.
     Locked,
-    /// No database has the name. See [`Misses`].
+    /// No database has the name. [`Misses`] says what that means.
     Missing,
 }
 
@@ -73,7 +73,7 @@ impl Dovecot {
             return Ok(());
         }
 
-        // A lookup from outside of a user's networks fails.
+        // Group the users by a client address in their allowed networks, because a lookup from outside those networks fails.
         let mut by_client: BTreeMap<IpAddr, Vec<&str>> = BTreeMap::new();
         for user in users.iter() {
             by_client
@@ -141,7 +141,8 @@ impl Dovecot {
         Ok(())
     }
 
-    /// Tries one login. Some queries crash the SQLite driver of 2.3 at each lookup, and many crashes would hold up real logins.
+    /// Whether Dovecot answers password lookups at all, tested with one login. Some queries crash the SQLite driver of 2.3 at each
+    /// lookup, and many crashes would hold up real logins.
     fn answers_lookups(&self, users: &[User]) -> anyhow::Result<bool> {
         let active = users.iter().find(|user| user.has_password() && !user.is_locked());
         let Some(user) = active.or(users.first()) else {
@@ -152,7 +153,8 @@ impl Dovecot {
             .is_empty())
     }
 
-    /// A name is missing from the result if its lookup has failed, as it does for a client that `allow_nets` excludes.
+    /// Looks names up in the password databases. A name is missing from the result if its lookup has failed, as it does for a client
+    /// that `allow_nets` excludes.
     pub(super) fn ask_passdb(
         &self,
         names: &[&str],

@@ -1,4 +1,4 @@
-//! Asks Dovecot's user database whose name a name is.
+//! Asks Dovecot's user database to which user a name belongs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use crate::program::{self, complaint};
 
 /// The exit code of `doveadm` for a user that does not exist.
 pub(super) const NO_USER: i32 = 67;
-/// Names that one call of `doveadm` looks up.
+/// How many names one call of `doveadm` looks up.
 pub(super) const LOOKED_UP_AT_ONCE: usize = 200;
 
 impl Dovecot {
@@ -59,7 +59,8 @@ impl Dovecot {
     }
 }
 
-/// `doveadm` takes a name with a wildcard for a search, and a line end in a name would forge a line of its answer.
+/// Whether a name is safe to look up. `doveadm` takes a name with a wildcard for a search, and a line end in a name would forge a line
+/// of its answer.
 pub(super) fn can_be_looked_up(name: &str) -> bool {
     !name.is_empty() && !name.contains(|character: char| character.is_control() || "*?".contains(character))
 }

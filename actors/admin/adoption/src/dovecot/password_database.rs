@@ -34,18 +34,19 @@ type Settings = BTreeMap<String, String>;
 
 pub(super) struct PasswordDatabase {
     database: Database,
-    /// SQL or a filter, with Dovecot's variables.
+    /// The SQL query or LDAP filter, with Dovecot's variables.
     query: String,
-    /// Of hashes that name none.
+    /// The default password scheme, for hashes that name none.
     scheme: String,
     /// The column or attribute of each field.
     sources: Settings,
 }
 
 impl Dovecot {
-    /// `section` is a path such as `passdb/0`.
+    /// Reads the settings of a password database. `section` is a path such as `passdb/0`.
     pub(super) fn password_database(&self, section: &str) -> anyhow::Result<PasswordDatabase> {
-        // A script has no connection, so --password-query uses that of the users.
+        // A password database that is a script has no SQL or LDAP connection, so `--password-query` uses the connection of the user
+        // database.
         let mut section = section.to_owned();
         if !matches!(self.get(&format!("{section}/driver")), "sql" | "ldap") {
             let mut databases = self.sections("userdb").map(|name| format!("userdb/{name}"));
@@ -209,7 +210,7 @@ impl Source<'_> {
             }
         }
 
-        // Then the directory checks the password, and its own lock.
+        // With `auth_bind`, the LDAP directory itself checks the password, and whether the account is locked.
         let binds = self.get("auth_bind", "passdb_ldap_bind") == "yes";
         if binds {
             sources
@@ -236,9 +237,9 @@ impl Source<'_> {
 }
 
 impl PasswordDatabase {
-    /// What may be a login, whether it is active or not.
+    /// All names in the database that may be logins, whether they are active or not.
     pub(super) fn stored_names(&self) -> anyhow::Result<BTreeSet<String>> {
-        // The columns before WHERE have the passwords.
+        // Take only the columns that the query compares with the login. The columns before WHERE hold the passwords.
         let query = for_postfix(&self.query, "imap")?;
         let compared = Vec::from_iter(
             query
@@ -254,14 +255,14 @@ impl PasswordDatabase {
             .collect())
     }
 
-    /// Whether the query has another result for a connection with TLS. A lookup by `doveadm` never counts as one.
+    /// Whether the query has another result for a connection with TLS. A lookup by `doveadm` never counts as such a connection.
     pub(super) fn depends_on_tls(&self) -> bool {
         ["%c", "%Lc", "{secured"]
             .iter()
             .any(|variable| self.query.contains(variable))
     }
 
-    /// Those of the logins that it finds for any of the services, each with the services for which it does not.
+    /// The logins that the database finds for any of the services, each with the services for which it does not find them.
     pub(super) fn users(
         &self,
         logins: &[&str],
@@ -289,7 +290,7 @@ impl PasswordDatabase {
 
     fn users_of_query(&self, query: &str, logins: &[&str]) -> anyhow::Result<BTreeMap<String, User>> {
         let mut users = BTreeMap::<_, User>::new();
-        // A directory may hide the passwords.
+        // An LDAP directory may hide the passwords, so also look for the entries themselves.
         if self.database.is_ldap() {
             let found = self.database.ask(
                 &[("query_filter", query), ("result_attribute", "objectClass")],
@@ -319,7 +320,8 @@ impl PasswordDatabase {
         Ok(users)
     }
 
-    /// Each database names a missing column in its error. Any other failure must not pass for that: a barred user could log in.
+    /// Whether a query's result has a column. Each database names a missing column in its error. Any other failure must not pass for
+    /// that: a barred user could log in.
     fn has_column(&self, query: &str, column: &str) -> anyhow::Result<bool> {
         match self.select(query, column, &[OUTSIDER]) {
             Ok(_) => Ok(true),
@@ -328,7 +330,7 @@ impl PasswordDatabase {
         }
     }
 
-    /// Several values are an error: Postfix would join them into one.
+    /// Selects one column or attribute for each login. Several values are an error, because Postfix would join them into one.
     fn select(&self, query: &str, source: &str, logins: &[&str]) -> anyhow::Result<Answers> {
         let single = ("expansion_limit", "1");
         if self.database.is_ldap() {
@@ -347,7 +349,7 @@ impl PasswordDatabase {
     }
 }
 
-/// Lines of `name = value`. A backslash continues one.
+/// Parses a settings file with lines of `name = value`. A backslash at the end continues a line.
 fn settings_file(text: &str) -> Settings {
     let lines = Vec::from_iter(text.lines().map(str::trim).filter(|line| !line.starts_with('#')));
     let mut settings = Settings::new();

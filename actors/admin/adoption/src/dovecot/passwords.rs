@@ -16,7 +16,7 @@ use crate::{
     step::Password,
 };
 
-/// Services have the ids below this one, or those that systemd and `nobody` use.
+/// The lowest Unix user id of a person. Services have the ids below it, or those that systemd and `nobody` use.
 const FIRST_PERSON_UID: u32 = 1000;
 const DYNAMIC_UIDS: Range<u32> = 60_000..65_536;
 
@@ -59,13 +59,14 @@ const NO_POSTMAP: &str = "no user of this database could log in, because its pas
 #[derive(Default)]
 pub(super) struct Passwords {
     pub(super) known: BTreeMap<String, User>,
-    /// Those whose password is from SQL or LDAP.
+    /// The logins whose password is from SQL or LDAP.
     pub(super) queried: BTreeSet<String>,
     /// The names that SQL or LDAP has, active or not.
     pub(super) stored: BTreeSet<String>,
     pub(super) denied: BTreeSet<String>,
     pub(super) masters: BTreeSet<String>,
-    /// Whether a query was run, and whether a database could not be read. Without the latter, a login that is not known is barred.
+    /// Whether a query was run, and (next field) whether a database could not be read. If all databases were read, an unknown login is
+    /// barred.
     pub(super) has_query: bool,
     pub(super) is_incomplete: bool,
     pub(super) misses: Misses,
@@ -74,7 +75,7 @@ pub(super) struct Passwords {
 }
 
 impl Dovecot {
-    /// `logins` are those that Dovecot lists, and those of `--logins`.
+    /// Reads the password databases. `logins` are those that Dovecot lists, and those of `--logins`.
     pub(super) fn passwords(
         &self,
         plan: &mut Plan,
@@ -82,7 +83,7 @@ impl Dovecot {
         has_file: bool,
     ) -> anyhow::Result<Passwords> {
         let mut passwords = Passwords::default();
-        // The first database that has a user decides.
+        // Go through the databases in reverse, so that the first database that has a user overrides the later ones.
         for database in Vec::from_iter(self.sections("passdb")).into_iter().rev() {
             let name = format!("passdb:{database}");
             let section = format!("passdb/{database}");
@@ -171,7 +172,7 @@ impl Dovecot {
         }
     }
 
-    /// The values that a database gives a field: where a user has none, and in any case.
+    /// The values that a database sets for a field: the default for users who have none, and the value that overrides every user's.
     fn fixed_field(&self, section: &str, field: &str) -> [Option<&str>; 2] {
         [("default_fields", ":default"), ("override_fields", "")].map(|(list, suffix)| {
             let start = format!("{field}=");
@@ -214,7 +215,7 @@ impl Dovecot {
         }
     }
 
-    /// The path and the usual scheme, if it is one file for all users, or one for each domain.
+    /// The path and the default scheme of a password database, if it is one file for all users, or one for each domain.
     fn password_file_of(&self, section: &str) -> Option<(&str, &str)> {
         let mut words = self.get(&format!("{section}/args")).split_whitespace();
         let path = words
@@ -392,7 +393,8 @@ fn has_expired(line: &str) -> bool {
             .is_some_and(|(changed, lifetime)| changed + lifetime < today)
 }
 
-/// As Dovecot reads it: a text that names no scheme has that of its database, unless it is a hash of MD5-crypt.
+/// Adds the scheme to a stored password as Dovecot reads it: a text that names no scheme has the scheme of its database, unless it is a
+/// hash of MD5-crypt.
 pub(super) fn with_scheme(hash: &str, scheme: &str) -> Password {
     if hash.starts_with('{') && hash.contains('}') {
         return Password::Hash(hash.to_owned());
@@ -403,7 +405,7 @@ pub(super) fn with_scheme(hash: &str, scheme: &str) -> Password {
         scheme
     };
 
-    // A panel locks a user by writing a word such as SUSPENDED in place of the hash.
+    // A hosting panel locks a user by writing a word such as SUSPENDED in place of the hash.
     let is_word = hash.len() != DES_HASH_LENGTH && hash.bytes().all(|byte| byte.is_ascii_alphabetic());
     let lock = if scheme.to_uppercase().ends_with("CRYPT") && is_word {
         "!"
@@ -413,7 +415,7 @@ pub(super) fn with_scheme(hash: &str, scheme: &str) -> Password {
     Password::Hash(format!("{{{scheme}}}{lock}{hash}"))
 }
 
-/// Whether it is a mark such as `!`, which no password matches.
+/// Whether a stored hash is only a mark such as `!`, which no password matches.
 pub(super) fn is_disabled(password: &Password) -> bool {
     matches!(password, Password::Hash(hash) if hash.contains("}*") || hash.contains("}!"))
 }
@@ -445,7 +447,7 @@ fn system_users(passwd: &str, shadow: &str) -> BTreeMap<String, User> {
     password_file(shadow, "CRYPT").into_iter().map(user).collect()
 }
 
-/// Lines of `user:password:uid:gid:name:home:shell:fields`, by the login in lower case.
+/// Parses lines of `user:password:uid:gid:name:home:shell:fields`, by the login in lower case.
 fn password_file(text: &str, scheme: &str) -> BTreeMap<String, User> {
     let mut users = BTreeMap::new();
     for line in text

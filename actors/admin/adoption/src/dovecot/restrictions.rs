@@ -12,7 +12,7 @@ use crate::{
     step::Step,
 };
 
-/// Fields of both databases. Any other field overrides a setting of Dovecot, or is ignored by it.
+/// The known fields of the password and user databases. Any other field overrides a setting of Dovecot, or is ignored by it.
 const FIELDS: &[Known] = &[
     (
         "uid gid home mail system_groups_user user acl_groups mail_location mail_path mail_driver mail_inbox_path protocol \
@@ -45,7 +45,8 @@ struct Network {
 }
 
 impl Network {
-    /// `None` for what Dovecot ignores, and for `local`, which stands for a connection without an address.
+    /// Parses an entry of `allow_nets`. `None` for what Dovecot ignores, and for `local`, which stands for a connection without an
+    /// address.
     fn parse(entry: &str) -> Option<Self> {
         let (address, bits) = entry.split_once('/').unwrap_or((entry, ""));
         let address: IpAddr = address.trim_matches(['[', ']']).parse().ok()?;
@@ -58,7 +59,7 @@ impl Network {
         (prefix_bits <= all_bits).then_some(Self { address, prefix_bits })
     }
 
-    /// As in `127.0.0.0/24`.
+    /// The network in CIDR notation, such as `127.0.0.0/24`.
     fn text(&self) -> String {
         let first: IpAddr = match self.address {
             IpAddr::V4(address) => {
@@ -91,7 +92,7 @@ impl User {
         self.networks().is_some_and(|networks| networks.is_empty())
     }
 
-    /// For a user whom the MTA refuses, although Dovecot does not.
+    /// Plans a ban on sending for a user whom the MTA refuses, although Dovecot does not.
     pub(crate) fn ban_from_sending(&mut self, plan: &mut Plan) {
         self.refused_services.insert("smtp");
         plan_sending_ban(plan, self);
@@ -105,7 +106,7 @@ impl User {
 }
 
 pub(super) fn plan_restrictions(plan: &mut Plan, users: &mut [User]) {
-    // A site whose MTA checks passwords by itself need not have told Dovecot about the service.
+    // A site whose MTA checks passwords by itself need not have told Dovecot about the service `smtp`.
     let mut active = users.iter().filter(|user| !user.is_locked()).peekable();
     if active.peek().is_some() && active.all(|user| user.is_barred_from("smtp")) {
         plan.changed(

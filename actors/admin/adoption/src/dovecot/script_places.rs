@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Dovecot;
 
-/// A relative path starts from the home directory.
+/// The default file of the active Sieve script. A relative path starts from the home directory.
 pub(super) const USUAL_ACTIVE_FILE: &str = ".dovecot.sieve";
 
 /// Where scripts are. Paths may have variables.
@@ -32,12 +32,12 @@ pub(super) struct Places {
     pub(super) default: Option<Location>,
     /// The name under which the default appears among the user's own scripts, if it does.
     pub(super) default_name: Option<String>,
-    /// Those for `include :global`, each with the name of its setting.
+    /// The locations for `include :global`, each with the name of its setting.
     pub(super) included: Vec<(String, Location)>,
 }
 
 impl Places {
-    /// In the order in which they run. `stage` is `before` or `after`.
+    /// The locations of the scripts of a stage, in the order in which they run. `stage` is `before` or `after`.
     pub(super) fn of_stage(&self, stage: &str) -> &[Location] {
         if stage == "before" {
             &self.before
@@ -48,7 +48,7 @@ impl Places {
 }
 
 impl Location {
-    /// Its path, if that is the same for every user.
+    /// The location's path, if that is the same for every user.
     pub(super) fn fixed_path(&self) -> Option<&str> {
         match self {
             Self::Path(path) if path.starts_with('/') && !path.contains('%') => Some(path),
@@ -76,7 +76,7 @@ impl Location {
 }
 
 impl Dovecot {
-    /// `fields` are those of a user in the user database.
+    /// The locations of a user's scripts. `fields` are the user's fields in the user database.
     pub(super) fn script_places(&self, fields: &BTreeMap<String, String>) -> Places {
         if self.is_2_4 {
             self.places_of_2_4(fields)

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{host::path_of, program};
 
-/// No plugin is needed to read a script, and that for quotas would write a file.
+/// The options that turn off Dovecot's plugins. None is needed to read a script, and the quota plugin would write a file.
 const WITHOUT_PLUGINS: [&str; 2] = ["-o", "mail_plugins="];
 
 /// The exit code of `doveadm` for a key that a dictionary lacks.
@@ -54,7 +54,7 @@ impl Dovecot {
             self.rows_for(&[&WITHOUT_PLUGINS[..], &["sieve", "list"]].concat(), users, &[])?;
         let by_login = BTreeMap::from_iter(users.iter().map(|user| (user.login.as_str(), *user)));
 
-        // Most users have a script of the same name, so this takes few processes.
+        // Group the users by the name of their script. Most users have the same name, so this takes few processes.
         let mut owners: BTreeMap<&str, Vec<&User>> = BTreeMap::new();
         for row in &listed {
             owners
@@ -155,7 +155,7 @@ impl Dovecot {
             .collect())
     }
 
-    /// `path` is that of the location, without variables.
+    /// The script files at a location. `path` is the location's path, without variables.
     fn script_files(&self, location: &Location, user: &User, path: &str) -> Vec<PathBuf> {
         // An absolute path replaces the home directory.
         let path = Path::new(user.home()).join(path.strip_prefix("~/").unwrap_or(path));
@@ -199,7 +199,7 @@ impl Dovecot {
         Ok(Location::Path(path))
     }
 
-    /// One script for these users, by login. Those who have none there are missing.
+    /// Reads the script at one location for these users, by login. Users who have no script there are missing from the result.
     fn read_script(&self, location: &Location, users: &[&User]) -> anyhow::Result<BTreeMap<String, Source>> {
         let mut sources = BTreeMap::new();
         match location {
@@ -276,7 +276,7 @@ impl Dovecot {
         command.extend(["sieve", "get"]);
         let (rows, errors) = match self.rows_for(&command, users, &["--", name]) {
             Ok(answer) => answer,
-            // A user can give a file a name at which `doveadm` gives up. That must cost only this script.
+            // A user can give a file a name at which `doveadm` gives up. Such a failure must affect only this script.
             Err(error) => {
                 let failure = |user: &&User| (user.login.clone(), Err(format!("{error:#}")));
                 return users.iter().map(failure).collect();

@@ -37,15 +37,16 @@ pub(crate) struct OwnScript {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Stored,
-    /// It is marked as active, but no delivery has run it.
+    /// The script is marked as active, but no delivery has run it.
     Dormant,
     Active,
-    /// A global script of this stage includes it.
+    /// A global script of this stage includes the script.
     InStage(&'static str),
 }
 
 impl Dovecot {
-    /// Each script is compiled when its step is made. `delivers` is false if the MTA writes into the mailboxes itself.
+    /// Plans the Sieve scripts. Each script is compiled when its step is made. `delivers` is false if the MTA writes into the mailboxes
+    /// itself.
     pub(crate) fn plan_scripts(
         &self,
         plan: &mut Plan,
@@ -126,7 +127,8 @@ impl Dovecot {
     ) -> anyhow::Result<Vec<OwnScript>> {
         let listings = self.list_scripts(users)?;
 
-        // The list has no plain file, and may call the default active although such a file takes its place.
+        // Dovecot's list of scripts leaves out a plain file in place of the active script, and may call the default script active
+        // although that file overrides it.
         let mut active_files = Vec::new();
         let mut defaults = Vec::new();
         for (listing, places) in listings.iter().zip(places) {
@@ -409,12 +411,12 @@ impl Dovecot {
 #[derive(Clone, Copy)]
 struct Place {
     stage: &'static str,
-    /// From 1, within the stage.
+    /// The place's number within its stage, starting at 1.
     number: usize,
 }
 
 impl Place {
-    /// The name of its setting in Dovecot 2.3, such as `sieve_before2`.
+    /// The name of the place's setting in Dovecot 2.3, such as `sieve_before2`.
     fn setting(self) -> String {
         match self.number {
             1 => format!("sieve_{}", self.stage),
@@ -480,7 +482,8 @@ fn scripts_at(host: &Host, path: &str) -> Result<Vec<(String, String)>, String> 
     files.iter().map(read).collect()
 }
 
-/// `imapflags` is the draft of RFC 5232. Its commands stay valid, except for `mark` and `unmark`.
+/// Replaces the extension `imapflags` by `imap4flags`. `imapflags` is the draft of RFC 5232. Its commands stay valid, except for `mark`
+/// and `unmark`.
 fn with_standard_flags(script: &str) -> String {
     if script.contains("\"imapflags\"") && sieve::Script::compile(script).is_err() {
         return script.replacen("\"imapflags\"", "\"imap4flags\"", 1);

@@ -30,7 +30,7 @@ const RIGHTS: [(&str, char); 11] = [
     ("admin", 'a'),
 ];
 
-/// The numbers of a folder. Each change of a message changes one of them.
+/// The counters of a folder, as `doveadm mailbox status` reports them. Each change of a message changes one of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FolderStatus {
     uid_validity: u64,
@@ -39,13 +39,13 @@ pub(crate) struct FolderStatus {
     modseq: u64,
 }
 
-/// By the address of the user and the name of the folder.
+/// The status of each folder, by the address of the user and the name of the folder.
 pub(crate) type Statuses = BTreeMap<String, BTreeMap<String, FolderStatus>>;
 
 /// The sessions of the users of a site.
 pub(crate) struct Sessions<'d> {
     dovecot: &'d Dovecot,
-    /// By address.
+    /// The users, by their address.
     users: BTreeMap<&'d str, &'d User>,
     /// The members of each group of ACLs.
     groups: BTreeMap<String, Vec<String>>,
@@ -174,7 +174,8 @@ impl<'d> Sessions<'d> {
 
         self.find_false_folders(copy);
 
-        // Read marks need the messages of the owner, who may have come later.
+        // Copy the read marks in shared folders in a second pass, because they need the messages of the owner, who may have been copied
+        // later.
         let sees_others = |address: &&String| {
             copy.reports
                 .get(*address)
@@ -215,7 +216,7 @@ impl<'d> Sessions<'d> {
         }
     }
 
-    /// Without the plugin for ACLs, any user sees all of them.
+    /// Copies the public folders. Without the plugin for ACLs, any user sees all of them.
     fn copy_public(&self, copy: &mut MailCopy<'_>) -> anyhow::Result<()> {
         let prefixes = self.prefixes(|kind, _| kind == "public");
         let Some(user) = self
@@ -258,7 +259,7 @@ impl<'d> Sessions<'d> {
         })
     }
 
-    /// The ACL of a folder, as GETACL would have it. That command needs a right which no user may have.
+    /// The ACL of a folder, as GETACL would have it. That command needs a right which perhaps no user has.
     fn rights(&self, user: &User, folder: &str) -> anyhow::Result<Vec<(String, String)>> {
         let rows = self
             .dovecot
@@ -297,7 +298,7 @@ impl<'d> Sessions<'d> {
     }
 
     fn job(&self, address: &str, options: &[&str]) -> anyhow::Result<Job> {
-        // By default, one message that cannot be read ends the session.
+        // Tell Dovecot to go on after an unreadable message. By default, one message that cannot be read ends the session.
         let options = [&["-o", "imap_fetch_failure=no-after"], options].concat();
         Ok(Job {
             request: request(
@@ -342,7 +343,7 @@ impl<'d> Sessions<'d> {
         }
         order.sort_unstable();
 
-        // Otherwise the session would move files from new to cur, or wait for a lock.
+        // These options keep the session from changing anything. Otherwise it would move files from new to cur, or wait for a lock.
         let options = [
             "-o",
             "pop3_no_flag_updates=yes",
@@ -392,7 +393,8 @@ pub(crate) fn count_messages(statuses: &Statuses) -> u64 {
         .sum()
 }
 
-/// The folders whose copies do not have the numbers that `doveadm` has counted. That is not the way by which they were copied.
+/// The folders whose copies do not have the numbers that `doveadm` has counted. The count is an independent check, because the mail was
+/// copied over IMAP.
 pub(crate) fn differences(statuses: &Statuses, reports: &BTreeMap<String, MirrorReport>) -> Vec<String> {
     let mut found = Vec::new();
     for (address, report) in reports.iter().filter(|(address, _)| *address != PUBLIC) {

@@ -235,7 +235,7 @@ impl Dovecot {
 
         let mut plugins = self.plugins()?;
         if self.get("plugin/mail_replica").is_empty() {
-            // Without a replica it does nothing. A replica of one user has its own item.
+            // Without a replica, the replication plugin does nothing. A replica of a single user has its own item in the plan.
             plugins.retain(|plugin| plugin != "replication");
         }
         for plugin in plugins {
@@ -467,7 +467,7 @@ impl Dovecot {
             .any(|written| written.name == "pop3_lock_session" && written.value == "yes")
     }
 
-    /// Whether its users are those of the machine.
+    /// Whether Dovecot's users are the Unix users of the machine.
     pub(crate) fn has_system_users(&self) -> bool {
         self.sections("userdb")
             .any(|database| self.get(&format!("userdb/{database}/driver")) == "passwd")

@@ -1,7 +1,7 @@
 //! What Dovecot's user database has about each user, and how to run Dovecot's programs for a user.
 //!
-//! A panel turns a service off for a user by hiding the user from that service's lookups. The mail is still there, so the program
-//! then runs without a lookup, and gets the fields that another service has found.
+//! A hosting panel turns a service off for a user by hiding the user from that service's lookups. The mail is still there, so the
+//! program then runs without a lookup, and gets the fields that another service has found.
 
 use std::{collections::BTreeMap, path::Path, process::Command};
 
@@ -25,7 +25,7 @@ pub(super) enum Entry {
     Missing,
     /// The user's fields are those that this service gets.
     FoundFor(&'static str),
-    /// With Dovecot's reason.
+    /// The lookup has failed, with Dovecot's reason.
     Failed(String),
 }
 
@@ -38,7 +38,7 @@ impl Dovecot {
 
         for service in services {
             let logins = Vec::from_iter(users.iter().map(|user| user.login.as_str()));
-            // After a failure each user is tried, so that only those whom it concerns get the error.
+            // If the lookup of all users fails, each user is tried alone, so that only the affected users get the error.
             let known = self.users_of_names(&logins, service).ok();
 
             let mut due = Vec::new();
@@ -137,7 +137,7 @@ impl Dovecot {
                 _ if self.values.contains_key(name) => name.clone(),
                 _ => format!("plugin/{name}"),
             };
-            // Dovecot 2.3 expands the value again.
+            // Dovecot 2.3 expands the variables in the value again, so they must be escaped.
             let value = if self.is_2_4 {
                 value.clone()
             } else {
@@ -196,12 +196,12 @@ impl User {
             .collect();
     }
 
-    /// Empty if the user has no home directory.
+    /// The user's home directory; empty if there is none.
     pub(super) fn home(&self) -> &str {
         field(&self.fields, "home")
     }
 
-    /// Two users with the same result read the same mail.
+    /// The values that identify a user's mailbox. Two users with the same values read the same mail.
     pub(super) fn mailbox(&self) -> [&str; 4] {
         ["uid", "home", "mail", "mail_path"].map(|name| field(&self.fields, name))
     }

@@ -56,7 +56,7 @@ pub(crate) struct User {
 }
 
 impl User {
-    /// Whether its account is to be suspended.
+    /// Whether the user's account is to be suspended.
     pub(crate) fn is_locked(&self) -> bool {
         self.is_barred
             || self.admission == Admission::Barred
@@ -67,7 +67,7 @@ impl User {
                 .any(|field| matches!(field.split('=').next(), Some("nologin" | "fail")))
     }
 
-    /// Whether it has a hash that a password can match.
+    /// Whether the user has a hash that a password can match.
     pub(crate) fn has_password(&self) -> bool {
         self.password
             .as_ref()
@@ -96,7 +96,7 @@ impl User {
             .collect()
     }
 
-    /// A user without one can only send.
+    /// Whether the user has a mailbox. A user without one can only send.
     pub(super) fn has_mailbox(&self) -> bool {
         self.entry != Entry::Missing
     }
@@ -120,7 +120,7 @@ impl Dovecot {
         ensure!(drivers != BTreeSet::from(["prefetch"]), ONLY_PREFETCH);
 
         let listed = program::text(self.command("doveadm", &["user", "*"])).unwrap_or_default();
-        // A panel may list an empty name for an administrator who has no address.
+        // A hosting panel may list an empty name for an administrator who has no address.
         let listed = BTreeSet::from_iter(listed.lines().filter(|login| !login.trim().is_empty()));
         let given = with_short_logins(given, &listed, domain);
         let passwords = self.passwords_with(plan, &listed, &given)?;
@@ -266,7 +266,7 @@ impl Dovecot {
         Ok(())
     }
 
-    /// In the form of 2.3; empty if there is none.
+    /// The user's quota rule in the form of Dovecot 2.3; empty if there is none.
     fn quota_rule(&self, user: &User) -> String {
         if let Some(root) = self.sections("quota").next() {
             let [bytes, messages] = ["quota_storage_size", "quota_message_count"].map(|name| {
@@ -295,7 +295,7 @@ impl Dovecot {
             _ if is_locked => "an account that is suspended, as it could not log in",
             Some(password) if is_disabled(password) => "an account without a password",
             Some(_) => "an account that may log in; its password hash is copied",
-            // The rehearsal tells whether the user can log in all the same, as with a directory.
+            // The rehearsal tells whether the user can log in all the same, for example through an LDAP directory.
             None => "an account; the hash of its password cannot be read",
         };
         let item = plan.kept(format!("user:{}", user.login), detail);
@@ -384,7 +384,7 @@ impl Passwords {
     }
 }
 
-/// A file without the column `login` means Dovecot's short names, too.
+/// Completes the rows of `--logins`. If that file has no column `login`, a row also applies to Dovecot's short name for the address.
 fn with_short_logins(given: &[Login], listed: &BTreeSet<&str>, domain: &str) -> Vec<Login> {
     let mut given = given.to_vec();
     for row in given
@@ -399,7 +399,7 @@ fn with_short_logins(given: &[Login], listed: &BTreeSet<&str>, domain: &str) -> 
     given
 }
 
-/// A user database such as `static` cannot be listed. Then the users are those that have a password.
+/// The logins of all users. A user database such as `static` cannot be listed. Then the users are those that have a password.
 fn logins(plan: &mut Plan, listed: &BTreeSet<&str>, passwords: &Passwords) -> Vec<String> {
     let mut logins = Vec::from_iter(listed.iter().map(|&login| login.to_owned()));
     if logins.is_empty() {
@@ -412,7 +412,7 @@ fn logins(plan: &mut Plan, listed: &BTreeSet<&str>, passwords: &Passwords) -> Ve
         let with_password = passwords.known.iter().filter(|(_, user)| has_password(user));
         logins.extend(with_password.map(|(login, _)| login.clone()));
 
-        // Beside addresses, the other names in a table may be further names. Dovecot is asked about them later.
+        // If a table has logins that are addresses, its other names may be only further login names. Dovecot is asked about them later.
         if passwords.queried.iter().any(|login| login.contains('@')) {
             logins.retain(|login| login.contains('@') || !passwords.queried.contains(login));
         }

@@ -33,14 +33,15 @@ pub(crate) struct MailWriter<'d> {
     dovecot: &'d Dovecot,
     user: &'d User,
     child: Child,
-    /// `None` once the session has ended.
+    /// The input of the `imap` process. `None` once the session has ended.
     commands: Option<ChildStdin>,
     responses: BufReader<ChildStdout>,
     log: File,
 }
 
 impl Dovecot {
-    /// Moved mail is stored before its original is deleted, so a quota must not refuse it. An ACL must not hide a public folder.
+    /// Dovecot's plugins without those for quotas and ACLs. Moved mail is stored before its original is deleted, so a quota must not
+    /// refuse it. An ACL must not hide a public folder.
     fn plugins_for_writing(&self) -> String {
         let plugins = self
             .sections("mail_plugins")
@@ -152,7 +153,8 @@ impl Dovecot {
     }
 }
 
-/// The lines of a list are like `7 W312 :NAME`. `None` if it has another version than 3, or belongs to another folder.
+/// Adds POP3 unique-ids to a `dovecot-uidlist`, whose lines are like `7 W312 :NAME`. `None` if it has another version than 3, or
+/// belongs to another folder.
 fn with_unique_ids(list: &[u8], guid: &str, ids: &BTreeMap<u32, String>) -> Option<Vec<u8>> {
     let mut lines = list.split_inclusive(|byte| *byte == b'\n');
     let header = str::from_utf8(lines.next()?).ok()?;
@@ -244,7 +246,7 @@ impl MailWriter<'_> {
 
 impl Drop for MailWriter<'_> {
     fn drop(&mut self) {
-        // The end of its input ends the session. Each command that was answered is on disk.
+        // Closing the process's input ends the session. Each command that was answered is on disk.
         self.commands = None;
         drop(std::io::copy(&mut self.responses, &mut std::io::sink()));
         drop(self.child.wait());

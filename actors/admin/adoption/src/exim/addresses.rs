@@ -77,12 +77,12 @@ pub(super) fn inboxes(users: &[User]) -> BTreeMap<PathBuf, String> {
 /// What Exim does with the mail of an address, without following aliases of aliases.
 #[derive(Default, PartialEq, Eq)]
 struct Handling {
-    /// The address is among them if it has a mailbox itself.
+    /// The addresses that the mail goes to. The address itself is among them if it has a mailbox.
     targets: BTreeSet<String>,
-    /// Pipes and files.
+    /// The pipes and files that the mail is delivered to.
     commands: BTreeSet<String>,
     discards: bool,
-    /// Whether its mail goes to a mailbox or a server for which there is no alias. The comparison of both sites judges that.
+    /// Whether the address's mail goes to a mailbox or a server for which there is no alias. The comparison of both sites judges that.
     goes_elsewhere: bool,
     /// Why Exim cannot tell now.
     doubt: Option<String>,
@@ -104,7 +104,7 @@ impl Handling {
 }
 
 impl Exim {
-    /// Returns the addresses that exist, and an unknown one of each domain.
+    /// Plans the domains, aliases and forwards. Returns the addresses that exist, and an unknown one of each domain.
     pub(super) fn plan_addresses(
         &self,
         plan: &mut Plan,
@@ -190,13 +190,13 @@ impl Exim {
             }
         }
 
-        // Panels end the list of an alias with a delivery to nowhere.
+        // Hosting panels end an alias's list with a delivery to nowhere, which discards nothing if there are other targets.
         handling.discards &= handling.targets.is_empty() && handling.commands.is_empty();
         handling
     }
 }
 
-/// Returns the domain whose addresses this one shares, if there is one.
+/// Plans one domain. Returns the domain whose addresses this one shares, if there is one.
 fn plan_domain(
     plan: &mut Plan,
     domain: &Domain,
@@ -262,7 +262,7 @@ fn plan_address(plan: &mut Plan, address: &str, handling: Handling, accounts: &A
     }
 
     let item = add_item(plan, name, &format!("mail for {address}"), &handling);
-    // Mail for a command must be refused, not discarded.
+    // Mail for an address that only leads to a command must be refused, not discarded.
     if has_alias {
         let targets = handling.targets.into_iter().collect();
         plan_alias(plan, &accounts.addresses, item, address.to_owned(), targets);

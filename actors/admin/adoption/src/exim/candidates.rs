@@ -1,7 +1,7 @@
 //! Finds the domains and addresses of a site.
 //!
-//! Exim cannot list them. So the names and words in the files that it looks things up in are taken as candidates, and Exim is
-//! asked about each. A wrong candidate costs a question, and has no other effect.
+//! Exim cannot list them. So the names and words in the files that it looks things up in are taken as candidates, and Exim is asked
+//! about each. A wrong candidate costs one query to Exim, and has no other effect.
 
 use std::{
     collections::BTreeSet,
@@ -24,7 +24,7 @@ use crate::{
 
 /// Names that are asked about in each domain, because routers often have them built in.
 const USUAL_NAMES: [&str; 3] = ["postmaster", "abuse", "root"];
-/// How often the addresses that earlier answers have led to are asked about.
+/// How many rounds of queries follow the addresses that earlier answers have led to.
 const MAX_ROUNDS: usize = 5;
 
 /// A domain, with Exim's answers about its addresses.
@@ -37,7 +37,7 @@ pub(super) struct Domain {
 }
 
 impl Domain {
-    /// An address that no file has.
+    /// An address in this domain that no file has, to test what happens to unknown recipients.
     pub(super) fn unknown_address(&self) -> String {
         format!("no-such-address@{}", self.name)
     }
@@ -104,7 +104,7 @@ impl Exim {
             .any(|router| router.is_on("check_local_user"))
     }
 
-    /// Exim takes mail for each user of the machine, such as `daemon`. Those who have never got any get no account.
+    /// Exim takes mail for each user of the machine, such as `daemon`. Users who have never received mail get no account.
     pub(super) fn plan_idle_system_users(
         &self,
         plan: &mut Plan,
@@ -177,7 +177,8 @@ impl Exim {
             .collect())
     }
 
-    /// Debian and all panels call the list `local_domains`. Without such a list, only the answers about addresses count.
+    /// Whether Exim lists each domain as local. Debian and all hosting panels call the list `local_domains`. Without such a list, only
+    /// the answers about addresses count.
     fn are_listed_as_local(&self, domains: &[String]) -> anyhow::Result<Vec<bool>> {
         let question = |domain| format!("${{if match_domain{{{domain}}}{{+local_domains}}}}");
         let answers = self.expand(&Vec::from_iter(domains.iter().map(question)), OUTSIDER)?;

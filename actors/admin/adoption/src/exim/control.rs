@@ -30,11 +30,11 @@ const IDLE_TIME: Duration = Duration::from_millis(100);
 /// How long the daemon may take to end, or to open its ports.
 const DAEMON_TIME: Duration = Duration::from_secs(10);
 
-/// In the data directory. It has the arguments of the daemon that a switch has ended, as JSON.
+/// The name of a file in the data directory. It holds the arguments of the daemon that a switch has ended, as JSON.
 const SAVED_ARGUMENTS: &str = "adoption-exim.json";
 
 impl Exim {
-    /// Each process of Exim works in the spool directory, which tells instances apart.
+    /// The processes of this Exim. Each process of Exim works in the spool directory, which tells instances apart.
     fn processes(&self) -> Vec<Process> {
         let identity = |path: PathBuf| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
         let Some(spool) = identity(self.spool().to_owned()) else {
@@ -100,7 +100,8 @@ impl Exim {
             if process.has_file_in(&input) {
                 working += 1;
             } else if is_of_daemon(process) {
-                // What a killed client has not had acknowledged, it sends again. A local program would not.
+                // It is safe to kill an idle session, because a remote client sends again whatever was not acknowledged. A local
+                // program would not.
                 if before.is_some() && before == process.wakings_if_asleep() {
                     process.signal(Signal::KILL);
                 }
@@ -122,7 +123,7 @@ impl Exim {
             )?;
         }
 
-        // After SIGKILL, systemd could start the daemon again.
+        // End the daemon with SIGTERM, because after SIGKILL systemd could start it again.
         for daemon in daemons {
             daemon.signal(Signal::TERM);
             daemon.signal(Signal::CONT);
@@ -155,7 +156,7 @@ impl Exim {
         Ok(())
     }
 
-    /// Without an option for the foreground, which would never return.
+    /// The saved arguments for starting the daemon again, without any option for the foreground, with which it would never return.
     fn saved_arguments(&self) -> anyhow::Result<Vec<String>> {
         const ADVICE: &str = "it is not known how Exim was started; start it, and run this command again";
         let file = self.data.join(SAVED_ARGUMENTS);

@@ -7,7 +7,7 @@ use anyhow::ensure;
 use super::Exim;
 use crate::{host::Host, program};
 
-/// Variables of a delivery whose values come from earlier routers. Exim would take them for empty.
+/// Variables of a delivery whose values come from earlier routers. In its test mode, Exim would treat them as empty.
 const UNKNOWN_VARIABLES: [&str; 5] = ["$address_data", "${address_data}", "$home", "${home}", "$r_"];
 
 /// The value of an option, or the reason why it has none.
@@ -18,14 +18,15 @@ pub(super) type Expanded = Result<String, String>;
 pub(super) struct Variables(Vec<(&'static str, String)>);
 
 impl Variables {
-    /// The value may come from a customer, and Exim runs as root. So nothing in it must look like `${run…}`.
+    /// Adds a variable, with every byte of its value escaped. The value may come from a customer, and Exim runs as root. So nothing in
+    /// it must look like `${run…}`.
     pub(super) fn with(mut self, name: &'static str, value: &str) -> Self {
         let escaped = value.bytes().map(|byte| format!("\\x{byte:02x}"));
         self.0.push((name, escaped.collect()));
         self
     }
 
-    /// For a variable that another option sets. An empty option leaves the variable unknown.
+    /// Adds a variable that another option sets. An empty option leaves the variable unknown.
     pub(super) fn with_option(mut self, name: &'static str, option: &str) -> Self {
         if !option.is_empty() {
             let text = self.write_into(option);
@@ -100,7 +101,7 @@ impl Exim {
             .collect())
     }
 
-    /// The same for one option.
+    /// Like [`Self::expand`], for one option.
     pub(super) fn expand_one(&self, option: String, sender: &str) -> anyhow::Result<Expanded> {
         if !option.contains(['$', '\\']) {
             return Ok(Ok(option));

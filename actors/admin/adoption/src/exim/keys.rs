@@ -11,7 +11,7 @@ struct Key {
     /// The domain of the signature.
     domain: String,
     selector: String,
-    /// As PEM.
+    /// The private key, as PEM.
     text: String,
 }
 
@@ -31,7 +31,7 @@ impl Exim {
         }
     }
 
-    /// Those of the first transport that signs a message from this domain.
+    /// The DKIM keys of the first transport that signs a message from this domain.
     fn keys_for(&self, domain: &str) -> anyhow::Result<Vec<Key>> {
         for transport in self.transports.values().filter(|it| it.has("dkim_private_key")) {
             let keys = self.keys_of_transport(transport, &format!("postmaster@{domain}"))?;

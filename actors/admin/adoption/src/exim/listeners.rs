@@ -14,7 +14,7 @@ use crate::{
     settings::{Listener, SettingValue},
 };
 
-/// What panels put before a domain to name its mail server.
+/// The prefixes that hosting panels put before a domain to name its mail server.
 const HOST_PREFIXES: [&str; 4] = ["", "mail.", "smtp.", "webmail."];
 /// An authenticator checks the passwords of clients if it has one of these options.
 const PASSWORD_CHECKS: [&str; 4] = [
@@ -143,7 +143,8 @@ impl Exim {
     }
 }
 
-/// Dovecot's certificates are in the plan already. Its main one is for clients that name no host, because users see its errors.
+/// Plans Exim's certificate for a host name. Dovecot's certificates are in the plan already. Dovecot's main certificate is for clients
+/// that name no host, because users see its errors.
 fn plan_host_certificate(plan: &mut Plan, name: &str, certificate: &str, key: &str) {
     let host = Host::default();
     let item_name = format!("certificate:{name}");

@@ -13,7 +13,7 @@ impl Options {
         options
     }
 
-    /// By the name of each driver. Its options follow a line such as `dnslookup router:`.
+    /// Parses the options of all drivers of a kind, by the driver's name. A driver's options follow a line such as `dnslookup router:`.
     pub(super) fn of_drivers(text: &str, kind: &str) -> BTreeMap<String, Self> {
         let ending = format!(" {kind}:");
         let mut drivers = Vec::<(String, Self)>::new();
@@ -27,13 +27,13 @@ impl Options {
         drivers.into_iter().collect()
     }
 
-    /// A switch is printed as its bare name, with `no_` before it if it is off.
+    /// Adds the option in one line. A boolean option is printed as its bare name, with `no_` before it if it is off.
     fn add(&mut self, line: &str) {
         let (name, value) = line.split_once(" =").unwrap_or((line, ""));
         self.0.insert(name.to_owned(), value.trim().to_owned());
     }
 
-    /// Empty if the option is not set.
+    /// The value of an option; empty if it is not set.
     pub(super) fn get(&self, name: &str) -> &str {
         self.0.get(name).map_or("", String::as_str)
     }
@@ -85,7 +85,7 @@ pub(super) fn items(list: &str) -> Vec<String> {
     items
 }
 
-/// A number such as `30M` or `1.5G`.
+/// Parses a size such as `30M` or `1.5G`.
 pub(super) fn size(text: &str) -> Option<u64> {
     let text = text.trim().to_uppercase();
     let number = text.trim_end_matches(['K', 'M', 'G']);

@@ -28,7 +28,7 @@ use crate::{
     sockets,
 };
 
-/// Networks that are tried as clients. A longer list is one of spammers.
+/// The most networks that are tried as relay clients. A longer list is probably a blocklist of spammers.
 const MAX_NETWORKS: usize = 300;
 
 /// The commands with which a filter of Exim, or a Sieve script, changes where a message goes.
@@ -36,7 +36,7 @@ const FILTER_ACTIONS: [&str; 12] = [
     "deliver", "save", "pipe", "mail", "vacation", "fail", "freeze", "seen", "fileinto", "redirect",
     "discard", "reject",
 ];
-/// A router with one of these decides by the message, which no question has.
+/// A router that uses one of these decides by the content of the message, which a test of an address cannot supply.
 const OF_THE_MESSAGE: [&str; 6] = [
     "$h_",
     "$header_",
@@ -69,7 +69,8 @@ impl Exim {
         self.plan_message_rules(plan, domains)
     }
 
-    /// A panel has a router for each of its features, which looks up whether a user has chosen that. Only the logs tell if one has.
+    /// Marks the routers that the logs show as unused. A hosting panel has a router for each of its features, which looks up whether a
+    /// user has chosen that. Only the logs tell whether any user has.
     pub(super) fn excuse_unused_routers(&self, plan: &mut Plan, history: &History) {
         if history.routers.is_empty() || !history.gaps.is_empty() {
             return;
@@ -136,7 +137,8 @@ impl Exim {
         Ok(())
     }
 
-    /// Any network that the configuration or a file of the access rules names is a candidate.
+    /// Finds the networks that may relay without a login. Any network that the configuration or a file of the access rules names is a
+    /// candidate.
     fn plan_relay_networks(
         &self,
         plan: &mut Plan,
@@ -212,7 +214,7 @@ impl Exim {
             "Exim's access rules are not taken over; the lines accepts, senders and routing show what was compared. See the section inbound",
         );
 
-        // Whatever routing reads is taken over.
+        // The files that routing reads need no report, because their content is taken over.
         let routed = BTreeSet::from_iter(
             domains
                 .iter()
@@ -414,7 +416,8 @@ fn rule_lines(text: &str) -> impl Iterator<Item = &str> {
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
 
-/// Panels write a filter for each user, also if it has no rule. One that cannot be read may have some.
+/// Whether a filter file has any rule. Hosting panels write a filter for each user, even an empty one. A file that cannot be read
+/// counts as having rules.
 fn has_actions(file: &str) -> bool {
     let Ok(text) = Host::default().text(file) else {
         return true;
@@ -424,7 +427,8 @@ fn has_actions(file: &str) -> bool {
         .any(|word| FILTER_ACTIONS.contains(&word.as_str()))
 }
 
-/// The networks that a text names, each with its first and last address. In a list with colons, those of IPv6 are doubled.
+/// The networks that a text names, each with its first and last address. In a list with colons, the colons of IPv6 addresses are
+/// doubled.
 fn networks_in(text: &str) -> Vec<(Network, [IpAddr; 2])> {
     let is_in_network = |character: char| character.is_ascii_alphanumeric() || ".:/".contains(character);
     let mut networks = Vec::new();
@@ -441,7 +445,7 @@ fn networks_in(text: &str) -> Vec<(Network, [IpAddr; 2])> {
     networks
 }
 
-/// Exim also takes `192.0.2.7/24` for the network of that address.
+/// Parses a network, with its first and last address. Exim also takes `192.0.2.7/24` for the network of that address.
 fn network(text: &str) -> Option<(Network, [IpAddr; 2])> {
     let (address, prefix) = text.split_once('/').unwrap_or((text, "128"));
     let prefix: u32 = prefix.parse().ok().filter(|prefix| *prefix > 0)?;

@@ -23,12 +23,12 @@ use crate::{
 #[derive(Default)]
 struct Queued {
     id: String,
-    /// Empty for a bounce.
+    /// The envelope sender. Empty for a bounce.
     sender: String,
     is_frozen: bool,
-    /// The recipients that have not got the message, or not at all of their addresses.
+    /// The recipients that have not got the message, or have got it at only some of their addresses.
     waiting: Vec<String>,
-    /// In lower case: addresses that have got it, perhaps with a slash and the name of the transport.
+    /// The addresses that have got the message, in lower case, perhaps with a slash and the name of the transport.
     served: BTreeSet<String>,
 }
 
@@ -131,7 +131,8 @@ impl Exim {
         Ok(count)
     }
 
-    /// Returns whether anybody has waited for the message. Exim's copy is deleted only when the server has one.
+    /// Moves one message to the new server's queue. Returns whether any recipient was waiting for it. Exim's copy is deleted only when
+    /// the server has one.
     fn move_message(&self, message: &Queued, server: &Server) -> anyhow::Result<bool> {
         let waiting = self.read_message(message)?;
         if waiting.to.is_empty() {
@@ -163,7 +164,7 @@ impl Exim {
         })
     }
 
-    /// The recipient itself if none of its addresses has got the message, and else those that have not.
+    /// The recipient itself if none of its addresses has got the message, and else the addresses that have not got it.
     fn remaining_addresses(&self, message: &Queued, recipient: &str) -> anyhow::Result<Vec<String>> {
         if message.served.is_empty() {
             return Ok(vec![recipient.to_owned()]);
@@ -230,7 +231,7 @@ impl Exim {
     }
 }
 
-/// Frozen messages stay in the queue of Exim. A later count replaces an earlier one.
+/// Reports the frozen messages, which stay in Exim's queue. A later count replaces an earlier one.
 fn report_frozen(plan: &mut Plan, queued: &[Queued], unroutable: &BTreeSet<String>) {
     let frozen = queued.iter().filter(|message| message.is_frozen);
     let (bounces, held): (Vec<_>, Vec<_>) = frozen.partition(|message| message.sender.is_empty());
@@ -274,7 +275,8 @@ fn report_frozen(plan: &mut Plan, queued: &[Queued], unroutable: &BTreeSet<Strin
     }
 }
 
-/// A message begins with a line such as `25m  2.9K 0t5C6f-0000c8-00 <ann@example.org>`, and has a line for each address.
+/// Parses the output of `exim -bpa`. A message begins with a line such as `25m  2.9K 0t5C6f-0000c8-00 <ann@example.org>`, and has a
+/// line for each address.
 fn read_listing(text: &str) -> Vec<Queued> {
     let mut messages = Vec::<Queued>::new();
     let mut is_first_line = true;

@@ -49,12 +49,12 @@ impl Exim {
     }
 }
 
-/// A value may have options after a slash. Exim takes 0 and a bare unit for no limit.
+/// Parses a quota option. A value may have options after a slash. Exim takes 0 and a bare unit for no limit.
 fn limit(value: &str) -> Option<u64> {
     size(value.split('/').next()?).filter(|limit| *limit > 0)
 }
 
-/// If Dovecot has a quota too, the lower one has refused mail first.
+/// Plans an account's quota from Exim's limits. If Dovecot has a quota too, the lower one applies, because it has refused mail first.
 fn plan_quota(plan: &mut Plan, address: &str, bytes: Option<u64>, messages: Option<u64>) {
     let lower = |one: Option<u64>, other: Option<u64>| one.into_iter().chain(other).min();
     let of_dovecot = plan.steps.iter_mut().find_map(|(item, step)| match step {

@@ -24,10 +24,11 @@ use crate::{
     step::{Step, Vacation},
 };
 
-/// More than the server takes as a reply, so a longer text is refused there, and not cut.
+/// The most bytes that are read of a reply's text. This is more than the server accepts, so a longer text is refused there instead of
+/// being cut here.
 const MAX_TEXT_BYTES: u64 = 1 << 20;
 
-/// What `autorespond` replaces by parts of the message that it answers.
+/// The placeholders that `autorespond` replaces by parts of the message that it answers.
 const PLACEHOLDERS: [&str; 3] = ["%subject%", "%from%", "%email%"];
 
 impl Exim {
@@ -126,7 +127,8 @@ fn plan_reply(plan: &mut Plan, address: &str, reply: anyhow::Result<Vacation>, a
     plan.step(item, Step::Vacation { address, reply });
 }
 
-/// The file has a header and a text. Another beside it has the times of the first and the last reply.
+/// Reads the automatic reply of cPanel's `autorespond`. Its file has a header and a text. Another file beside it has the times of the
+/// first and the last reply.
 fn reply_of_autorespond(file: &str) -> anyhow::Result<Vacation> {
     let content = read_own_file(file)?.replace("\r\n", "\n");
     let (header, text) = content.split_once("\n\n").context("its file has no text")?;
@@ -166,7 +168,8 @@ fn reply_of_autorespond(file: &str) -> anyhow::Result<Vacation> {
     })
 }
 
-/// A customer chooses the directory. Root must not put another file into that customer's replies.
+/// Reads a file of a hosting customer, who controls its directory. This command runs as root, and must not be tricked into putting
+/// somebody else's file into that customer's replies.
 fn read_own_file(file: &str) -> anyhow::Result<String> {
     let file = Path::new(file);
     let directory = file
@@ -178,7 +181,7 @@ fn read_own_file(file: &str) -> anyhow::Result<String> {
     read_text(&directory.join(file.file_name().unwrap_or_default()))
 }
 
-/// Follows no link, which a customer could point at a file that only root may read.
+/// Reads a text file, and follows no link, which a customer could point at a file that only root may read.
 fn read_text(file: &Path) -> anyhow::Result<String> {
     let mut text = String::new();
     let opened = Host::default().open(file, OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK);

@@ -19,7 +19,7 @@ use crate::{
     settings::SettingValue,
 };
 
-/// A router with one of these may choose another way for one user than for the rest of the domain.
+/// A router with one of these texts in its options may choose another route for one user than for the rest of the domain.
 const OF_ONE_SENDER: [&str; 4] = [
     "$sender_address}",
     "$sender_address_local_part",
@@ -32,7 +32,7 @@ const OF_ONE_SENDER: [&str; 4] = [
 enum Way {
     Mx,
     SmartHost(SmartHost),
-    /// For this reason.
+    /// The route cannot be determined, for this reason.
     Unknown(String),
     /// The message is not sent to another server.
     None,
@@ -46,7 +46,7 @@ struct SmartHost {
     has_spares: bool,
     tls: &'static str,
     has_implicit_tls: bool,
-    /// A user and a password.
+    /// The user name and the password for the smart host.
     login: Option<(String, String)>,
 }
 

@@ -18,17 +18,17 @@ use crate::{
     program::{self, in_parallel},
 };
 
-/// Addresses that one process routes. Each causes about 10 kB of debugging output.
+/// How many addresses one Exim process routes. Each causes about 10 kB of debugging output.
 const ROUTED_AT_ONCE: usize = 500;
 /// The reason that Exim gives if DNS does not answer.
 const DNS_FAILURE: &str = "host lookup did not complete";
 /// The reason that Exim gives if DNS names this machine for a domain that is not local. It freezes such mail for good.
 const LOOP: &str = "remote host address is the local host";
 
-/// One copy of a message.
+/// One delivery of a message, as Exim's routing test reports it.
 #[derive(Default)]
 pub(super) struct Delivery {
-    /// In lower case, like the parents.
+    /// The address of this delivery, in lower case like the parents.
     pub(super) address: String,
     /// The address as Exim has written it. Other servers may mind the case of a local part.
     pub(super) written: String,
@@ -63,10 +63,10 @@ pub(super) enum Effect {
     Replies,
     /// The program `autorespond` of cPanel answers the sender, with the text in this file.
     RepliesFrom(String),
-    /// A filter answers the sender. The loss of that filter has an item.
+    /// A filter answers the sender. The loss of that filter has an item in the plan.
     RepliesByFilter,
     Bounces,
-    /// For this reason, Exim cannot tell now.
+    /// Exim cannot tell now what the delivery does, for this reason.
     Unknown(String),
 }
 
@@ -95,7 +95,7 @@ impl Exim {
     pub(super) fn trace(&self, sender: &str, addresses: &[String], trace: &mut Trace) -> anyhow::Result<()> {
         let sender = if sender.is_empty() { "<>" } else { sender };
         for part in addresses.chunks(ROUTED_AT_ONCE) {
-            // An address must neither end its line nor continue it.
+            // Replace control characters and backslashes, so that an address can neither end its input line nor continue it.
             let is_unsafe = |character: char| character.is_control() || character == '\\';
             let input = String::from_iter(part.iter().map(|address| address.replace(is_unsafe, "?") + "\n"));
             let command = self.command(&["-d-all+route+lookup", "-f", sender, "-bt"]);
@@ -154,7 +154,7 @@ impl Exim {
         Ok(probes.iter().map(answer).collect())
     }
 
-    /// Exim makes one copy for a destination, however many ways lead there.
+    /// The distinct destinations of some deliveries. Exim makes one copy for a destination, however many aliases lead there.
     fn destinations(&self, deliveries: &[Delivery]) -> Routed {
         let mut destinations = BTreeSet::new();
         for delivery in deliveries {
@@ -398,7 +398,7 @@ impl Delivery {
         }
     }
 
-    /// The address to which the one that was asked about has passed the mail. `None` if that address has this delivery itself.
+    /// The first address to which the `asked` address has passed the mail. `None` if this delivery is for the `asked` address itself.
     pub(super) fn first_step(&self, asked: &str) -> Option<&str> {
         let way = self.parents.iter().rev().chain([&self.address]);
         way.map(String::as_str).find(|address| *address != asked)

@@ -18,7 +18,7 @@ use crate::{
     program::{self, in_parallel},
 };
 
-/// Runs its further arguments with an empty directory in place of the first.
+/// A shell script that mounts an empty directory over its first argument, and runs the other arguments as a command.
 const WITH_EMPTY_DIRECTORY: &str = r#"mount -t tmpfs -o mode=1777 hints "$1" && shift && exec "$@""#;
 
 /// Parts of conditions that judge the made-up client or its lack of TLS. A refusal by one of them says nothing about real clients.
@@ -32,7 +32,7 @@ const OF_THE_CLIENT: [&str; 7] = [
     "sender_host_name",
 ];
 
-/// What a session has shown.
+/// What a trial SMTP session with Exim has shown.
 pub(super) struct Session {
     /// The first refusal, or else the reply to RCPT.
     pub(super) reply: String,
@@ -45,7 +45,7 @@ pub(super) struct Session {
 #[derive(Default)]
 pub(super) struct Checks {
     pub(super) sources: Sources,
-    /// The zones of the DNS lists in which it has looked for the client.
+    /// The zones of the DNS lists in which Exim has looked for the client.
     pub(super) dns_lists: BTreeSet<String>,
 }
 
@@ -70,7 +70,8 @@ impl Exim {
         Ok(Vec::from_iter(names).join(" ").to_uppercase())
     }
 
-    /// Lists of senders are only consulted if there is a sender, and later checks only if that has passed. So both are tried.
+    /// Finds what Exim consults for a stranger's mail. Lists of senders are only consulted if there is a sender, and later checks only
+    /// if that has passed. So both a sender and the null sender are tried.
     pub(super) fn checks_of_strangers(&self, recipient: &str) -> anyhow::Result<Checks> {
         let mut checks = Checks::default();
         for sender in [OUTSIDER, ""] {
@@ -91,7 +92,7 @@ impl Exim {
         Ok(checks)
     }
 
-    /// `client` takes the place of the envelope's.
+    /// Runs one trial SMTP session. `client`, if given, overrides the client address of the envelope.
     pub(super) fn session(
         &self,
         port: u16,
@@ -131,7 +132,7 @@ impl Exim {
             format!("RCPT TO:<{}>", envelope.to),
             "QUIT".to_owned(),
         ];
-        // Addresses come from the users of a web panel, and must not end a command.
+        // Replace control characters: addresses come from the users of a web panel, and must not end an SMTP command.
         let input = commands
             .map(|command| command.replace(char::is_control, "?") + "\r\n")
             .concat();
@@ -168,7 +169,7 @@ impl Exim {
             return exim;
         }
 
-        // Before Exim has noted its first hint, the whole spool is hidden, so that it notes none for a trial.
+        // If Exim has no directory of hints yet, the whole spool is hidden, so that a trial cannot create one.
         let hints = Some(self.spool().join("db")).filter(|hints| hints.exists());
         let mut command = program::command("unshare", ["--mount", "sh", "-c", WITH_EMPTY_DIRECTORY, "sh"]);
         command.arg(hints.as_deref().unwrap_or(self.spool()));
@@ -177,7 +178,7 @@ impl Exim {
     }
 }
 
-/// The first label of a zone may be the key of an account, which the plan must not show.
+/// Removes a long first label from a DNSBL zone. The first label of a zone may be the key of an account, which the plan must not show.
 fn without_account_key(zone: &str) -> &str {
     let labels = zone.split_once('.').filter(|(first, _)| first.len() > 20);
     labels.map_or(zone, |(_, rest)| rest)
@@ -221,8 +222,8 @@ struct Port<'e> {
 }
 
 impl Port<'_> {
-    /// Many sites refuse each made-up sender, so strangers are tried with the null sender. But a router may take an address from
-    /// every sender except that one. So if only routing has refused it, routing is asked again.
+    /// The reply to one envelope. Many sites refuse each made-up sender, so strangers are tried with the null sender. But a router may
+    /// take an address from every sender except that one. So if only routing has refused it, routing is asked again.
     fn reply(&self, envelope: &Envelope) -> anyhow::Result<String> {
         let session = self.exim.session(self.port, None, envelope)?;
         let is_unroutable = session.reply.starts_with('5')

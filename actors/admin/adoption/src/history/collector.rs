@@ -1,4 +1,4 @@
-//! Joins the lines about each message, and keeps the different things that they tell, up to limits.
+//! Joins the log lines about each message, and keeps the distinct logins, senders and recipients that they show, up to limits.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
@@ -14,13 +14,13 @@ use crate::{
     routing::domain_of,
 };
 
-/// The different things of each kind that are kept.
+/// The most distinct entries of each kind (logins, senders, recipients) that are kept.
 const MAX_THINGS: usize = 100_000;
-/// The clients that are kept for each login.
+/// The most client addresses that are kept for each login.
 const MAX_CLIENTS: usize = 16;
-/// The messages that are remembered at a time. After that, all are forgotten.
+/// The most messages that are remembered at a time. Beyond that, all are forgotten.
 const MAX_MESSAGES: usize = 100_000;
-/// A queue id is shorter, also a long one.
+/// The longest queue id that is accepted, in bytes. Real ids are shorter, even in the long format.
 const MAX_ID_BYTES: usize = 32;
 
 /// What the logs cannot tell about their site.
@@ -56,7 +56,7 @@ pub(super) struct Collector {
     /// The day of the line that is being read.
     pub(super) day: Date,
     site: SiteFacts,
-    /// By queue id.
+    /// The users' messages that are still in the queue, by queue id.
     submissions: HashMap<String, Submission>,
     /// Hashes of the Message-IDs in the log that is being read.
     message_ids: HashSet<u64>,
@@ -75,7 +75,7 @@ impl Collector {
         }
     }
 
-    /// Logs are not read in the order of time, and the journal repeats the files.
+    /// Forgets the messages of the previous log, because logs are not read in the order of time, and the journal repeats the files.
     pub(super) fn begin_log(&mut self) {
         self.submissions.clear();
         self.message_ids.clear();
@@ -90,7 +90,7 @@ impl Collector {
         name.unwrap_or_else(|| format!("uid-{uid}"))
     }
 
-    /// Notes a successful login. Returns its name in lower case, unless the login is no history.
+    /// Notes a successful login. Returns its name in lower case, unless the login does not count as history, like the rehearsal's own.
     pub(super) fn login(&mut self, mut login: LoginUse, client: Option<IpAddr>) -> Option<String> {
         login.name = login.name.to_lowercase();
         let is_trial =
@@ -127,7 +127,8 @@ impl Collector {
         }
     }
 
-    /// Content filters and Sieve's `redirect` give messages of others to `sendmail`. They are known by their repeated Message-ID.
+    /// Notes the Message-ID of a message. Content filters and Sieve's `redirect` give messages of others to `sendmail`. They are known
+    /// by their repeated Message-ID.
     pub(super) fn message_id(&mut self, queue_id: &str, message_id: &str) {
         if self.message_ids.len() >= MAX_MESSAGES {
             self.message_ids.clear();
@@ -212,7 +213,8 @@ impl Collector {
         format!("{local}@{}", self.site.origin)
     }
 
-    /// Whether a new thing of a kind that has `count` already is kept. It is dated with the day of its line.
+    /// Whether another entry can be kept for a kind that has `count` entries already. A kept entry is dated with the day of its log
+    /// line.
     fn has_room(&mut self, count: usize, kind: &str) -> bool {
         if count >= MAX_THINGS {
             self.history
@@ -225,7 +227,7 @@ impl Collector {
     }
 }
 
-/// Whether an address is worth a question. One of the Sender Rewriting Scheme is made for one forwarded message.
+/// Whether an address is worth testing. An address of the Sender Rewriting Scheme (SRS) is made for a single forwarded message.
 fn is_lasting(address: &str) -> bool {
     let lower = address.to_lowercase();
     let is_rewritten = ["srs0", "srs1"].iter().any(|start| {

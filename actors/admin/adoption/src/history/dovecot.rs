@@ -12,7 +12,7 @@ const PROCESSES: [(&str, Service); 4] = [
     ("submission-login: ", Service::Smtp),
 ];
 
-/// How Dovecot 2.3 and 2.4 begin the message.
+/// How Dovecot 2.3 and 2.4 begin the log message about a successful login.
 const SUCCESSES: [&str; 2] = ["Login: ", "Logged in: "];
 
 pub(super) fn is_of_login_process(message: &str) -> bool {

@@ -28,7 +28,7 @@ pub(super) fn split_id(text: &str) -> Option<(&str, &str)> {
 pub(super) fn read(text: &str, collector: &mut Collector) -> Option<()> {
     let (id, rest) = split_id(text)?;
     if ["=> ", "-> ", "** "].iter().any(|flag| rest.starts_with(flag)) {
-        // A forged field can only add a name, and a router that seems used keeps its waiver.
+        // A forged `R=` field is harmless: it can only add a name, and a router that seems to be used still needs its waiver.
         for router in rest.split(' ').filter_map(|field| field.strip_prefix("R=")) {
             collector.router(router.trim_end_matches(':'));
         }

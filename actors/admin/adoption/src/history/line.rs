@@ -8,7 +8,7 @@ const MONTHS: [&str; 12] = [
     "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
 ];
 
-/// Leap days can be this many years apart.
+/// How many years back a date without a year is tried. Leap days can be this many years apart.
 const YEARS_TRIED: i16 = 8;
 
 /// Splits a line into its day and what follows the time. `written` is the day of the log's last line, in any time zone.
@@ -32,7 +32,7 @@ fn after_time(text: &str) -> Option<&str> {
     time.contains(':').then_some(rest)
 }
 
-/// A traditional date has no year. It is the last such day on which the line can have been written.
+/// Completes a traditional syslog date, which has no year. The result is the last such day on which the line can have been written.
 fn latest_date(month: i8, day: i8, written: Date) -> Option<Date> {
     // The log's time zone can be a day ahead.
     let limit = written.saturating_add(Span::new().days(1));

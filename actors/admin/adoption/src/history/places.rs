@@ -25,9 +25,9 @@ use crate::{host::Host, routing::domain_of, site::Site};
 
 /// How far the history goes back. It includes a report that is sent once a month.
 const DAYS: i32 = 35;
-/// The time for all files, and as much again for each journal.
+/// The time limit for reading all log files, and again for each journal.
 const TIME_LIMIT: Duration = Duration::from_secs(60);
-/// Longer lines are skipped. Postfix cuts its own at 2,000 bytes.
+/// The longest log line, in bytes. Longer lines are skipped. Postfix cuts its lines at 2,000 bytes.
 const MAX_LINE_BYTES: u64 = 16 << 10;
 
 /// Where syslog writes the facility `mail`, in Debian, Red Hat, SUSE and docker-mailserver.
@@ -38,7 +38,7 @@ const SYSLOG_FILES: [&str; 4] = [
     "/var/log/mail/mail.log",
 ];
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
-/// Compressed files that are found, but cannot be read.
+/// The extensions of compressed logs that are found, but cannot be read.
 const OTHER_COMPRESSIONS: [&str; 3] = [".xz", ".bz2", ".zst"];
 
 /// The exit codes of `timeout`.
@@ -49,7 +49,7 @@ const NOT_INSTALLED: i32 = 127;
 #[derive(Default)]
 pub(crate) struct LogPlaces {
     pub(crate) host: Host,
-    /// Paths on `host`, or `syslog`.
+    /// The log destinations: paths on `host`, or the word `syslog`.
     pub(crate) destinations: Vec<String>,
     /// For Postfix: the ports that take logins, by their `syslog_name`.
     pub(crate) ports: BTreeMap<String, Vec<u16>>,
@@ -60,7 +60,7 @@ struct LogFile {
     host: Host,
     path: PathBuf,
     modified: SystemTime,
-    /// Earlier lines are skipped.
+    /// The first day that is read. Earlier lines are skipped.
     first_day: Date,
 }
 
@@ -206,7 +206,7 @@ impl Search {
     }
 
     fn read(mut self) -> History {
-        // The newest come first, so that a limit costs the oldest things.
+        // Read the newest files first, so that reaching a limit loses only the oldest entries.
         let mut files = std::mem::take(&mut self.files);
         files.sort_by_key(|file| Reverse(file.modified));
         let deadline = Instant::now() + TIME_LIMIT;
@@ -260,7 +260,7 @@ fn open(host: &Host, path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// The journal indents the further lines of a message, so none of them begins with a date.
+/// Reads the systemd journal. The journal indents the further lines of a message, so none of them begins with a date.
 fn read_journal(host: &Host, first_day: Date, collector: &mut Collector) -> io::Result<()> {
     let seconds = TIME_LIMIT.as_secs().to_string();
     let since = format!("--since={first_day}");
@@ -319,7 +319,7 @@ pub(super) fn read_lines(
             return Err(io::ErrorKind::TimedOut.into());
         }
 
-        // The rest of a long line could be a stranger's text, and the last line may be half written.
+        // Use only whole lines: the rest of an overlong line could be a stranger's text, and the last line may be half written.
         let is_whole = is_at_start && bytes.ends_with(b"\n");
         is_at_start = bytes.ends_with(b"\n");
         if is_whole
@@ -333,7 +333,7 @@ pub(super) fn read_lines(
     }
 }
 
-/// In UTC.
+/// The day of a time, in UTC.
 pub(crate) fn day_of(time: SystemTime) -> Date {
     Timestamp::try_from(time).map_or(Date::MIN, |time| Offset::UTC.to_datetime(time).date())
 }
@@ -345,6 +345,6 @@ fn user_names(host: &Host) -> BTreeMap<u32, String> {
         let name = fields.next()?.to_owned();
         Some((fields.nth(1)?.parse().ok()?, name))
     };
-    // Of several names with one number, the first counts.
+    // If several user names have the same user id, the first one counts.
     passwd.lines().rev().filter_map(user).collect()
 }

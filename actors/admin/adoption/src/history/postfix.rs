@@ -31,7 +31,8 @@ pub(super) fn read(tag: &str, message: &str, collector: &mut Collector) -> Optio
     Some(())
 }
 
-/// `warning` and `statistics` stand in the same place. With a proxy filter, a message has the id `NOQUEUE`.
+/// Whether a word is a queue id. The words `warning` and `statistics` stand in the same place. With a proxy filter, a message has the
+/// id `NOQUEUE`.
 fn is_queue_id(word: &str) -> bool {
     word.starts_with(|first: char| first.is_ascii_digit() || first.is_ascii_uppercase())
         && word.bytes().all(|byte| byte.is_ascii_alphanumeric())
@@ -71,7 +72,7 @@ fn read_delivery(program: &str, queue_id: &str, text: &str, collector: &mut Coll
         None => (None, rest),
     };
 
-    // Before the reply of the next server, only Postfix writes.
+    // Use only the fields before the next server's reply, because only Postfix itself writes those.
     let (fields, reply) = rest.split_once(" (")?;
     if !fields.ends_with(", status=sent") {
         return None;

@@ -1,4 +1,5 @@
-//! Tells the new server what has worked on the old site. For two weeks, `today` then names what of it is refused.
+//! Tells the new server what has worked on the old site. For two weeks, `today` then names any of those logins and recipients that the
+//! new server refuses.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,9 +15,9 @@ use crate::{
     site::Survey,
 };
 
-/// The logins, and as many recipients, that are watched. The server takes 64 MiB.
+/// The most logins that are watched, and the most recipients. The server accepts a request of up to 64 MiB.
 const MAX_WATCHED: usize = 100_000;
-/// The clients of each account.
+/// The most client addresses that are watched for each account.
 const MAX_CLIENTS: usize = 16;
 
 #[derive(Serialize)]
@@ -27,7 +28,7 @@ struct WatchedLogin<'s> {
     clients_on_port_25: Vec<IpAddr>,
 }
 
-/// Returns a line for the summary. The switch goes on without the watch.
+/// Tells the server what to watch, and returns a line for the summary. If that fails, the switch goes on without the watch.
 pub(crate) fn begin_watch(server: &Server, survey: &Survey, answers: &OldAnswers) -> String {
     let logins = logins(survey, answers);
     let recipients = answers.working_recipients().into_iter().take(MAX_WATCHED);

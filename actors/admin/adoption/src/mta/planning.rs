@@ -11,7 +11,7 @@ const USUAL_IMAP_BYTES: u64 = 64 << 20;
 /// The local part of the account as which the trusted networks send.
 const RELAY_ACCOUNT: &str = "trusted-networks";
 
-/// A limit of 0 is none.
+/// Plans the limit on the size of messages. A limit of 0 means no limit.
 pub(crate) fn plan_message_size(plan: &mut Plan, name: &str, limit: Option<u64>) {
     let bytes = limit
         .filter(|bytes| *bytes > 0)

@@ -1,4 +1,5 @@
-//! The access maps for clients and recipients. They are not taken over, so their items name those whom they concern.
+//! The access maps for clients and recipients. They are not taken over, so their items in the plan name the clients and recipients that
+//! they concern.
 
 use super::{Postfix, maps::MapEntry};
 use crate::plan::{Plan, some_of};
@@ -14,7 +15,7 @@ pub(super) fn decides_nothing(action: &str) -> bool {
 }
 
 impl Postfix {
-    /// `restriction` is `check_client_access` or `check_recipient_access`.
+    /// Adds the items for an access map to the plan. `restriction` is `check_client_access` or `check_recipient_access`.
     pub(super) fn plan_access_map(&self, plan: &mut Plan, restriction: &str, map: &str) {
         let name = format!("restriction:{restriction}");
         let is_for_clients = restriction == "check_client_access";
@@ -42,7 +43,7 @@ impl Postfix {
         for MapEntry { key, value, .. } in entries {
             match action_of(&value).as_str() {
                 action if decides_nothing(action) => {}
-                // For a recipient, these only turn checks against spam on or off. A client's OK may let it relay.
+                // For a recipient, these actions only turn checks against spam on or off. A client's OK may let it relay.
                 "OK" | "PERMIT" | "GREYLISTING" | "REJECT_UNVERIFIED_RECIPIENT" if !is_for_clients => {
                     unchecked.push(key)
                 }

@@ -19,7 +19,7 @@ use crate::{
     step::Step,
 };
 
-/// Files that one alias may include in each other.
+/// How deeply the `:include:` files of one alias may be nested.
 const MAX_INCLUDES: usize = 10;
 
 /// Where the mail of each address goes, with the item of the line that says so. The first line for an address decides.
@@ -106,7 +106,7 @@ impl Postfix {
             plan_catch_all(plan, item, domain, targets);
         }
 
-        // An unknown address in each domain, and a tagged one.
+        // Also test an unknown address in each domain, and an address with a tag.
         site.known.extend(
             site.domains
                 .iter()
@@ -281,11 +281,11 @@ impl Postfix {
             );
             plan.amend(item, Verdict::NotPossible, &remedy);
         }
-        // Mail for a command must be refused, not discarded.
+        // Mail for an alias that only leads to a command must be refused, not discarded.
         if !found.addresses.is_empty() || found.others.is_empty() {
             self.add_home(plan, site, item, &address);
             match aliases.get_mut(&address) {
-                // A virtual alias that names itself has gone on to this one.
+                // A virtual alias that names itself has passed the mail on to this local alias.
                 Some((_, targets)) if targets.contains(&address) => {
                     targets.retain(|target| *target != address);
                     targets.extend(found.addresses);
@@ -351,7 +351,7 @@ impl Postfix {
         }
     }
 
-    /// Mail for a mailbox that Dovecot does not know has bounced.
+    /// Plans the entries of `virtual_mailbox_maps`. On the old site, mail for a mailbox that Dovecot does not know has bounced.
     fn plan_mailboxes(&self, plan: &mut Plan, site: &mut Site<'_>, aliases: &Aliases) {
         for entry in self
             .entries(plan, "virtual_mailbox_maps")
@@ -376,7 +376,8 @@ impl Postfix {
     }
 }
 
-/// Postfix makes one copy for a target that an alias names, and that a forwarding of another target names too.
+/// Removes alias targets that would get the mail twice. Postfix makes only one copy for a target that an alias names, and that a
+/// forwarding of another target names too.
 fn leave_out_forwarded(site: &Site<'_>, aliases: &mut Aliases) {
     let mut forwardings = aliases.clone();
     forwardings.retain(|address, _| site.accounts.contains(address));

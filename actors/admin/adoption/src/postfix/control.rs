@@ -29,7 +29,7 @@ use crate::{
 const DELIVERY_TIME: Duration = Duration::from_secs(120);
 /// How long a process needs to open the file of a message that it was told to deliver.
 const SETTLING_TIME: Duration = Duration::from_millis(200);
-/// It is in the report of a delivery to the queue manager, and in nothing else that this reads.
+/// An attribute name that occurs in a delivery's report to the queue manager, and in nothing else that the queue manager reads.
 const REPORT_ATTRIBUTE: &[u8] = b"diag_type";
 /// How often the queue manager is resumed to generate pending bounces.
 const ROUNDS: usize = 10;
@@ -76,7 +76,7 @@ impl Postfix {
             .process_of_file(&self.in_queue("pid/master.pid"), "master")
     }
 
-    /// Its queue manager and its other processes.
+    /// Postfix's queue manager, and its other processes.
     fn processes(&self) -> (Vec<Process>, Vec<Process>) {
         let children = self.master().map(Process::children).unwrap_or_default();
         let (managers, others): (Vec<_>, Vec<_>) =
@@ -105,7 +105,7 @@ impl Postfix {
     /// A process that has finished one keeps the file of the message open until the manager has read its report. It has
     /// marked the recipients in that file before, so the report itself is not needed.
     fn running_deliveries(&self) -> std::io::Result<usize> {
-        // The same spelling as in the descriptors of its processes.
+        // Resolve the directory's path, so that it is spelled as in the file descriptors of Postfix's processes.
         let active = fs::read_link(path_of(&self.queue_directory()?.0))?.join("active");
         let (managers, others) = self.processes();
 
@@ -172,13 +172,14 @@ impl Postfix {
             .for_each(|manager| manager.signal(Signal::CONT));
     }
 
-    /// It does what `postfix stop` does, without that script's second of sleep. The suspended manager must not wake up on its way out.
+    /// Ends Postfix's processes. This does what `postfix stop` does, without that script's second of sleep. The suspended manager must
+    /// not wake up on its way out.
     pub(super) fn end_processes(&self) -> anyhow::Result<()> {
         let Some(master) = self.master() else {
             return Ok(());
         };
 
-        // Suspended, it cannot replace the manager, or start a process for a new connection.
+        // Suspend the master process, so that it cannot replace the queue manager, or start a process for a new connection.
         master.signal(Signal::STOP);
         let (managers, mut others) = self.processes();
 
@@ -194,7 +195,7 @@ impl Postfix {
         processes::end_all(&[&[master], others.as_slice()].concat(), Duration::from_secs(1))
     }
 
-    /// Starts it, or lets it go on.
+    /// Starts Postfix, or resumes it if it is suspended.
     pub(super) fn start_or_resume(&self) -> anyhow::Result<()> {
         let Some(master) = self.master() else {
             let has_unit = self.is_of_system() && crate::system::has_systemd();

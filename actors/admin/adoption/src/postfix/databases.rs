@@ -12,7 +12,7 @@ use crate::database::{self, Database, identifiers};
 
 /// A local part that only a catch-all knows.
 const NOBODY: &str = "no-such-address";
-/// Addresses that are put together from local parts and domains. Each is one query.
+/// The most addresses that are put together from local parts and domains. Each is one query.
 const MAX_COMBINATIONS: usize = 200_000;
 
 impl Postfix {
@@ -81,14 +81,15 @@ impl Postfix {
     }
 }
 
-/// Hashes and paths are none.
+/// Whether a value from the database may be a lookup key. Password hashes and paths are not.
 fn is_key(value: &str) -> bool {
     !value.starts_with(['{', '$', '/'])
         && !domain_of(value).contains(['{', '$', '/'])
         && !value.contains(['"', '\\'])
 }
 
-/// A query that takes an address apart also knows addresses that are stored nowhere, such as those of an alias domain.
+/// Combines the local parts and domains of a database into candidate addresses. A query that takes an address apart also knows
+/// addresses that are stored nowhere, such as those of an alias domain.
 fn combinations(
     query: &str,
     values: &BTreeMap<String, BTreeSet<String>>,

@@ -86,13 +86,13 @@ impl Postfix {
         plan.impossible(name, format!("mail no longer passes through {program}. There is a spam filter; add ClamAV or SpamAssassin as [scanners.NAME]"));
     }
 
-    /// If no program answers at the next hop now, its name decides.
+    /// Whether Dovecot is at a transport's next hop. If no program answers at the next hop now, its name decides.
     pub(super) fn is_dovecot_at(&self, next_hop: &str) -> bool {
         self.program_at(next_hop)
             .map_or(next_hop.contains("dovecot"), |program| program == "dovecot")
     }
 
-    /// A filter may stand between Postfix and Dovecot.
+    /// Plans the transport that delivers to the mailboxes. A filter may stand between Postfix and Dovecot.
     pub(super) fn plan_delivery_transport(&self, plan: &mut Plan, name: String, transport: &str) {
         let (service, next_hop) = transport.split_once(':').unwrap_or((transport, ""));
         let is_direct = match self.spawned(&format!("private/{service}")) {
@@ -165,7 +165,8 @@ impl Postfix {
     }
 }
 
-/// Daemons rewrite their command lines, as in `rspamd: main process` and `dovecot/lmtp`.
+/// The name of the program in a process's command line. Daemons rewrite their command lines, as in `rspamd: main process` and
+/// `dovecot/lmtp`.
 fn program_name(command: &str) -> Option<String> {
     if command.starts_with("dovecot/") {
         return Some("dovecot".to_owned());

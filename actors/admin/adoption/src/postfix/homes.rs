@@ -28,7 +28,7 @@ pub(super) struct Home {
 }
 
 impl Home {
-    /// The targets in its `.forward`, if Postfix obeys one. Root reads it here, and the user will see the result, so it must not
+    /// The targets in the user's `.forward`, if Postfix obeys one. Root reads it here, and the user will see the result, so it must not
     /// lead to another file.
     pub(super) fn forward(&self, host: &Host) -> anyhow::Result<Option<String>> {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK;
@@ -59,7 +59,7 @@ impl Home {
 }
 
 impl Postfix {
-    /// None unless Postfix delivers to the users of the machine.
+    /// The home directories of the machine's users. Empty unless Postfix delivers to those users.
     pub(super) fn homes(&self) -> anyhow::Result<Vec<Home>> {
         let mut homes = Vec::new();
         if self.local_domains.is_empty()
@@ -116,7 +116,7 @@ impl Postfix {
                 continue;
             }
 
-            // Under the name of the parameter, so that one waiver accepts all.
+            // The item has the name of the parameter, so that one waiver accepts all.
             let name = "postfix:mailbox_command";
             plan.changed(name, format!("mail is delivered without {program}"));
             let files = BTreeSet::from_iter(

@@ -23,11 +23,11 @@ const OVERRIDES: &[Known] = &[(
 
 /// A line of `master.cf` that takes SMTP on a port.
 pub(super) struct Service {
-    /// Such as `submission` or `127.0.0.1:25`.
+    /// The service's name, such as `submission` or `127.0.0.1:25`.
     name: String,
-    /// Its options `-o`.
+    /// The parameters that the service overrides with `-o`.
     pub(super) overrides: BTreeMap<String, String>,
-    /// Whether its `smtpd` has the queue as its root.
+    /// Whether the service's `smtpd` runs chrooted in the queue directory.
     pub(super) is_chrooted: bool,
 }
 
@@ -38,7 +38,7 @@ impl Service {
             .map_or(postfix.get(parameter), String::as_str)
     }
 
-    /// The words of all its lists of restrictions.
+    /// The words of all the service's lists of restrictions.
     pub(super) fn restrictions(&self, postfix: &Postfix) -> Vec<Vec<String>> {
         let stages = [
             "client",
@@ -58,7 +58,8 @@ impl Service {
         self.get(postfix, "smtpd_sasl_auth_enable") == "yes"
     }
 
-    /// A listener takes mail either from other servers or from users. Postfix can do both on one port.
+    /// Whether a service is for submission by users. A listener of this server takes mail either from other servers or from users.
+    /// Postfix can do both on one port.
     fn is_for_users(&self, postfix: &Postfix) -> bool {
         let refuses_strangers = self.restrictions(postfix).iter().any(|list| {
             list.last().is_some_and(|last| last == "reject")
@@ -69,7 +70,7 @@ impl Service {
         self.has_logins(postfix) && (refuses_strangers || matches!(self.host_and_port().1, Some(465 | 587)))
     }
 
-    /// Whether a content filter hands mail back on it.
+    /// Whether a content filter hands mail back on this port.
     fn is_return_port(&self, postfix: &Postfix) -> bool {
         let (host, port) = self.host_and_port();
         matches!(host, Some("127.0.0.1" | "localhost" | "[::1]"))
@@ -164,7 +165,7 @@ impl Postfix {
         Ok(open)
     }
 
-    /// Where clients reach it.
+    /// The addresses at which clients reach a service.
     pub(super) fn addresses_of(&self, service: &Service) -> Vec<SocketAddr> {
         let (host, Some(port)) = service.host_and_port() else {
             return Vec::new();
@@ -285,10 +286,10 @@ impl Postfix {
         protocols.contains("all") || protocols.contains(if is_ipv4 { "ipv4" } else { "ipv6" })
     }
 
-    /// Returns the name of its scanner, if it becomes one.
+    /// Plans what becomes of a milter. Returns the name of the scanner that it becomes, if any.
     fn plan_milter(&self, plan: &mut Plan, milter: &str, dkim: Option<&OpenDkim>) -> Option<String> {
         let name = format!("milter:{milter}");
-        // Of a program that does not run, only the address is known.
+        // If the milter's program is not running, only the address is known.
         let running = self.program_at(milter);
         let program = running.as_deref().unwrap_or(milter);
         if dkim.is_some_and(|dkim| program == "opendkim" || running.is_none() && dkim.listens_on(milter)) {
@@ -319,7 +320,7 @@ impl Postfix {
             {
                 path.to_owned()
             }
-            // The services of Postfix often see its queue as their root.
+            // A relative socket path starts from the queue directory, because the services of Postfix are often chrooted there.
             Some(("unix" | "local", path)) => {
                 format!("{}/{}", self.get("queue_directory"), path.trim_start_matches('/'))
             }
@@ -349,7 +350,8 @@ impl Postfix {
         Some(scanner)
     }
 
-    /// Dovecot's certificate is in the plan already, and is the one for clients that name no host: users see its errors.
+    /// Plans Postfix's certificates. Dovecot's certificate is in the plan already, and is the one for clients that name no host: it is
+    /// users who would see a certificate error.
     fn plan_certificates(&self, plan: &mut Plan) {
         let chain = words(self.get("smtpd_tls_chain_files"));
         let (certificate, key) = match chain.as_slice() {

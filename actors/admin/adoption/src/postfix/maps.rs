@@ -40,7 +40,7 @@ pub(super) fn words(list: &str) -> Vec<String> {
     words
 }
 
-/// The lines of a file without comments. One that begins with a space continues the last.
+/// The lines of a file without comments. A line that begins with a space continues the previous one.
 pub(super) fn logical_lines(text: &str) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for line in text
@@ -87,7 +87,7 @@ impl Postfix {
     }
 
     pub(super) fn entries_of(&self, plan: &mut Plan, map: &str, has_aliases: bool) -> Vec<MapEntry> {
-        // Debian's default, on machines that mostly have no NIS.
+        // Ignore the NIS map in Debian's default configuration, because most machines have no NIS.
         if map == "nis:mail.aliases" {
             return Vec::new();
         }
@@ -158,13 +158,13 @@ impl Postfix {
                 }
             },
         ));
-        // postalias adds these for Sendmail and NIS.
+        // Drop the entries `@` and `YP_…`, which `postalias` adds for Sendmail and NIS.
         entries.retain(|entry| !has_aliases || entry.key != "@" && !entry.key.starts_with("YP_"));
         entries.sort_by(|one, other| one.key.cmp(&other.key));
         Ok(entries)
     }
 
-    /// `members` is written like `{ldap:a.cf, hash:b}`. The values of a key are joined.
+    /// Lists a `unionmap`. `members` is written like `{ldap:a.cf, hash:b}`. The values of a key are joined.
     fn union_entries(&self, members: &str) -> Result<Vec<MapEntry>, String> {
         let members = members
             .strip_prefix('{')
@@ -222,7 +222,7 @@ fn unlisted(map: &str, why: &str) -> String {
     )
 }
 
-/// A regular expression ends at its second delimiter, and may have spaces before that.
+/// Splits a line of a map into its key and value. A regular expression ends at its second delimiter, and may have spaces before that.
 fn split_pattern(line: &str, is_pattern: bool) -> MapEntry {
     let closing = line
         .match_indices('/')

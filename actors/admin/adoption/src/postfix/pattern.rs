@@ -4,13 +4,14 @@
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Pattern {
     pub(super) alias: String,
-    /// An address that both match.
+    /// An address that both the regular expression and the alias match.
     pub(super) example: String,
     /// Whether the alias matches no more than the expression.
     pub(super) is_exact: bool,
 }
 
-/// `None` if the expression is not for the whole of an address in one domain, or has alternatives.
+/// Converts a regular expression to an alias with `*`. `None` if the expression is not for the whole of an address in one domain, or
+/// has alternatives.
 pub(super) fn pattern(expression: &str) -> Option<Pattern> {
     let (body, flags) = expression.strip_prefix('/')?.rsplit_once('/')?;
     let (local, domain) = body.rsplit_once('@')?;

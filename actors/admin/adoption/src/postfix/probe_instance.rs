@@ -40,7 +40,8 @@ const KEPT_PROGRAMS: &str =
 /// The programs that would pass a probe on to somebody else.
 const REPLACED_PROGRAMS: &str = "lmtp pipe smtp";
 
-/// Settings that are emptied: filters and copies of all mail have items of their own, and the rest would hold a probe up.
+/// The settings that are emptied in the probe instance: filters and copies of all mail have items of their own, and the rest would hold
+/// a probe up.
 const EMPTIED: &str = "always_bcc body_checks content_filter defer_transports header_checks master_service_disable \
                        mime_header_checks multi_instance_directories multi_instance_wrapper nested_header_checks \
                        non_smtpd_milters notify_classes receive_override_options sender_bcc_maps";
@@ -62,7 +63,7 @@ angarium-reports unix n - n - 0 cleanup -o header_checks=static:DISCARD
 postlog unix-dgram n - n - 1 postlogd
 ";
 
-/// The shell script that starts the instance, and removes it when its input closes. The kernel closes that however this command
+/// The shell script that starts the instance, and removes it when its input closes. The kernel closes the input however this command
 /// ends, and the end of input also reaches into a container. The arguments are the directory and the command line of `master`.
 const KEEPER_SCRIPT: &str = r#"
 directory=$1
@@ -84,16 +85,16 @@ const LIFETIME: Duration = Duration::from_secs(3600);
 
 /// A service of the site's `master.cf`.
 pub(super) struct Transport {
-    /// Such as `smtp`, `local` or `pipe`.
+    /// The service's program, such as `smtp`, `local` or `pipe`.
     pub(super) program: String,
     /// What follows `argv=` for the program `pipe`.
     pub(super) command: String,
 }
 
-/// It runs for as long as this value exists.
+/// The private Postfix instance for probes. It runs until this value is dropped.
 pub(super) struct ProbeInstance<'p> {
     postfix: &'p Postfix,
-    /// By the name of the service, which begins each of its lines in the log.
+    /// The site's transports, by the name of the service. That name begins each of the service's lines in the log.
     pub(super) transports: BTreeMap<String, Transport>,
     scratch: Scratch<'p>,
     /// The shell that runs [`KEEPER_SCRIPT`].
@@ -135,7 +136,7 @@ impl<'p> ProbeInstance<'p> {
         shell.args([master.as_str(), "-c"]).arg(&self.scratch.path);
         shell.args(["-w", "-e", &LIFETIME.as_secs().to_string()]);
 
-        // The daemon would keep a pipe for its messages open. In a process group of its own, the shell outlives a Ctrl-C.
+        // Log to a file, because the daemon would keep a pipe open. In a process group of its own, the shell outlives a Ctrl-C.
         let mut log = tempfile::tempfile()?;
         shell
             .stdin(Stdio::piped())
@@ -254,7 +255,7 @@ impl Drop for ProbeInstance<'_> {
         if let Some(master) = self.postfix.host.process_of_file(&pid_file, "master") {
             let mut all = vec![master];
             all.extend(master.children().into_iter().map(|(process, _)| process));
-            // A process that outlives this has no queue left, and ends with `LIFETIME`.
+            // Ignore a failure: a process that survives has no queue left, and ends with `LIFETIME`.
             drop(processes::end_all(&all, Duration::from_secs(1)));
         }
 

@@ -20,12 +20,13 @@ use crate::{
     waiting::{Waiting, with_crlf},
 };
 
-/// In the data directory. Each of its files has a line of JSON with the envelope, and then the message.
+/// The directory for the saved queue, within the data directory. Each of its files has a line of JSON with the envelope, and then the
+/// message.
 const SAVED: &str = "adoption-queue";
-/// Messages that are deleted there at once, after they are durable here.
+/// How many messages are deleted from Postfix's queue at once, after the new server has stored them durably.
 const DELETED_AT_ONCE: usize = 100;
 
-/// What `postsuper` and `postqueue` must know.
+/// The parameters of `main.cf` that `postsuper` and `postqueue` need.
 const QUEUE_PARAMETERS: [&str; 7] = [
     "compatibility_level",
     "myhostname",
@@ -43,7 +44,7 @@ struct Queued {
     queue_id: String,
     arrival_time: u64,
     sender: String,
-    /// Those that still wait.
+    /// The recipients that still wait for the message.
     recipients: Vec<QueuedRecipient>,
 }
 
@@ -53,7 +54,8 @@ struct QueuedRecipient {
 }
 
 impl Queued {
-    /// Whether a rehearsal has put it there. `sender_bcc_maps` and `always_bcc` add recipients to such a message too.
+    /// Whether a rehearsal has put this message into the queue. `sender_bcc_maps` and `always_bcc` add recipients to such a message
+    /// too.
     fn is_trial(&self) -> bool {
         self.queue_name == "hold"
             && self
@@ -80,7 +82,7 @@ impl Postfix {
     }
 
     pub(super) fn plan_queue(&self, plan: &mut Plan) {
-        // Postfix makes its queue at its first start.
+        // The queue may not exist yet, because Postfix creates it at its first start.
         let mut queued = match self.queued() {
             Ok(queued) => queued,
             Err(_) if !self.host.exists(self.in_queue("incoming")) => Vec::new(),
@@ -214,7 +216,7 @@ impl Postfix {
         };
         let mut text = Vec::new();
         let stored = program::bytes(self.command("postcat", &["-b", "-h", "-q", id]), b"")?;
-        // Postfix has not completed the header of what sendmail has left there.
+        // Postfix has not yet completed the header of a message that `sendmail` has left in the `maildrop` queue.
         if message.queue_name == "maildrop"
             && !stored
                 .split(|byte| *byte == b'\n')
@@ -226,7 +228,7 @@ impl Postfix {
         text.extend(with_crlf(&stored));
 
         Ok(Waiting {
-            // Postfix uses a short id again.
+            // Add the arrival time to the id, because Postfix reuses short queue ids.
             id: format!("{id}.{}", message.arrival_time),
             from,
             to: message
@@ -238,7 +240,8 @@ impl Postfix {
         })
     }
 
-    /// Other servers may mind the case of a local part.
+    /// A recipient's address for the new queue. An outside address keeps its spelling, because other servers may mind the case of a
+    /// local part.
     fn queued_address(&self, address: &str) -> String {
         match address.rsplit_once('@') {
             Some((_, domain)) if !self.local_domains.contains(&domain.to_lowercase()) => address.to_owned(),
@@ -274,7 +277,7 @@ pub(crate) fn import_saved(server: &Server, plan: &mut Plan) -> anyhow::Result<u
     Ok(count)
 }
 
-/// The oldest first.
+/// The files of the saved queue, the oldest first.
 fn saved_files(data: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(data.join(SAVED))? {

@@ -19,7 +19,7 @@ pub(super) struct NextHop {
 }
 
 impl NextHop {
-    /// Such as `[smtp.example.org]:587`.
+    /// Parses a next hop such as `[smtp.example.org]:587`.
     pub(super) fn parse(text: &str, usual_port: u16) -> Option<Self> {
         let (host, port) = match text.strip_prefix('[') {
             Some(rest) => rest
@@ -260,7 +260,7 @@ fn has_route(plan: &Plan, route: &str) -> bool {
     plan.settings.iter().any(|(_, setting)| matches!(setting.path.as_slice(), [section, name, _] if section == "routes" && name == route))
 }
 
-/// Postfix looks for the name of the host, and then for the next hop as it is written.
+/// The login for a next hop. Postfix looks for the name of the host, and then for the next hop as it is written.
 fn login_at<'c>(credentials: &'c Credentials, next_hop: &str) -> Option<&'c String> {
     let of_host = NextHop::parse(next_hop, 25).and_then(|hop| credentials.get(&hop.host));
     of_host.or_else(|| credentials.get(&next_hop.to_lowercase()))

@@ -17,15 +17,16 @@ use crate::{
     program::in_parallel,
 };
 
-/// Recipients of one message. Each message costs several processes and syncs of the disk.
+/// The most recipients of one probe message. Each message costs several processes and syncs of the disk.
 const RECIPIENTS_AT_ONCE: usize = 100;
 const THREADS: usize = 4;
 const SHOWN_WARNINGS: usize = 3;
 /// How long the log may stay silent. A database behind a table may be frozen.
 const SILENCE_LIMIT: Duration = Duration::from_secs(60);
-/// The same after a daemon has ended with a fatal error, as for a wrong query in a table.
+/// How long the log may stay silent after a daemon has ended with a fatal error, as for a wrong query in a table.
 const SILENCE_LIMIT_AFTER_CRASH: Duration = Duration::from_secs(5);
-/// Each message has a further recipient `NUMBER` + this, which tells the message's queue id in the log.
+/// The domain part of a marker recipient. Each probe message has one, with the message's number as its local part, by which the
+/// message's queue id is found in the log.
 const MARKER: &str = "@probe.angarium.invalid";
 
 /// A line of the log about one final recipient.
@@ -80,7 +81,8 @@ impl Postfix {
         instance: &ProbeInstance<'_>,
         probes: &BTreeSet<Probe>,
     ) -> anyhow::Result<BTreeMap<Probe, Vec<Delivery>>> {
-        // The log does not say for which recipient a copy is made, or how it spells an unusual address.
+        // Some probes need a message of their own, because the log does not say for which recipient a copy is made, or how it spells an
+        // unusual address.
         let makes_copies = !self.get("recipient_bcc_maps").is_empty();
         let (shared, mut single): (Vec<_>, Vec<_>) = probes
             .iter()

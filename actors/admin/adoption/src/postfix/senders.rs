@@ -1,4 +1,4 @@
-//! Who may send: the addresses of each login, the networks that need none, and the restrictions on other servers.
+//! Who may send: the addresses of each login, the networks that need no login, and the restrictions on other servers.
 
 use std::collections::BTreeSet;
 
@@ -263,7 +263,7 @@ impl Postfix {
             }
         };
 
-        // On the machine, these addresses would mean other programs than in the container.
+        // The container's own addresses need care: on the machine, they would stand for other programs than in the container.
         if self.host.is_container() {
             let mut own = sockets::own_addresses(&self.host.network().unwrap_or_default());
             own.extend(
@@ -320,11 +320,11 @@ pub(super) fn with_arguments(list: &[String]) -> Vec<(String, String)> {
     found
 }
 
-/// `zone=filter*weight`, where filter and weight are optional.
+/// Plans a DNS blocklist that is written as `zone=filter*weight`, where filter and weight are optional.
 fn plan_dns_list(plan: &mut Plan, list: &str) {
     let (rest, weight) = list.split_once('*').unwrap_or((list, "1"));
     let (zone, filter) = rest.split_once('=').unwrap_or((rest, ""));
-    // The first label of a zone may be the key of an account.
+    // Hide the first label of the zone if it may be the secret key of a subscription.
     let shown = zone
         .split_once('.')
         .filter(|(first, _)| first.len() > 20)

@@ -282,7 +282,7 @@ impl Postfix {
         addresses
     }
 
-    /// The item of a map that is lost names the addresses or patterns that it has.
+    /// Plans one parameter of `main.cf`. The item of a map that is lost names the addresses or patterns that it has.
     pub(super) fn plan_parameter(&self, plan: &mut Plan, item: String, name: &str, value: &str) {
         if let Some((_, NotPossible, effect)) = find(name, PARAMETERS)
             && is_lost_map(name)
@@ -329,7 +329,8 @@ fn is_lost_map(name: &str) -> bool {
         && find(name, PARAMETERS).is_none_or(|(_, handling, _)| *handling == NotPossible)
 }
 
-/// Parameters of a transport, such as `slow_destination_rate_delay`, have no default either.
+/// Whether a parameter is a variable that the administrator has defined, and so has no default. Parameters of a transport, such as
+/// `slow_destination_rate_delay`, have no default either.
 fn is_variable(name: &str, defaults: &[(String, String)]) -> bool {
     !name.contains("_destination_") && defaults.iter().all(|(known, _)| known != name)
 }

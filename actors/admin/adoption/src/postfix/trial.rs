@@ -12,7 +12,7 @@ use crate::{
     program,
 };
 
-/// These let one client ask many questions at once, without TLS.
+/// The options for `smtpd` that let one client ask many questions at once, without TLS.
 const OPTIONS: [&str; 16] = [
     "syslog_name=angarium-rehearsal",
     "smtpd_authorized_xclient_hosts=static:all",
@@ -35,7 +35,7 @@ const OPTIONS: [&str; 16] = [
 
 const STAGES: [&str; 6] = ["client", "helo", "sender", "relay", "recipient", "data"];
 
-/// Parts of the names of restrictions that judge the made-up client, or that ask other servers.
+/// Parts of the names of restrictions that are left out of a trial, because they judge the made-up client, or ask other servers.
 const LEFT_OUT: [&str; 10] = [
     "_rbl_",
     "_rhs",
@@ -49,9 +49,9 @@ const LEFT_OUT: [&str; 10] = [
     "sleep",
 ];
 
-/// Envelopes that one process answers.
+/// How many envelopes one `smtpd` process answers.
 const ASKED_AT_ONCE: usize = 500;
-/// The commands that [`Envelope::commands`] writes.
+/// The number of SMTP commands that [`Envelope::commands`] writes.
 const ENVELOPE_COMMANDS: usize = 4;
 
 impl Envelope {
@@ -81,7 +81,7 @@ impl Envelope {
             format!("MAIL FROM:<{}>{extension}", self.from),
             format!("RCPT TO:<{}>", self.to),
         ];
-        // Addresses come from the users of a web panel, and must not end a command.
+        // Replace control characters: addresses come from the users of a web panel, and must not end an SMTP command.
         commands
             .map(|command| command.replace(char::is_control, "?") + "\r\n")
             .concat()
@@ -95,7 +95,7 @@ struct Smtpd<'p> {
 }
 
 impl Postfix {
-    /// By the port that clients reach. None unless Postfix runs.
+    /// The SMTP servers for trials, by the port that clients reach. Empty unless Postfix runs.
     pub(super) fn smtp_servers(&self) -> anyhow::Result<TrialServers<'_>> {
         let mut servers = TrialServers::new();
         if !self.is_running() {
@@ -118,7 +118,8 @@ impl Postfix {
 
 impl TrialServer for Smtpd<'_> {
     fn replies(&self, envelopes: &[Envelope], asks_policy: bool) -> anyhow::Result<Vec<String>> {
-        // With such a proxy, no message is begun before DATA. Each would count for `in_flow_delay`, and slow the real mail down.
+        // With a proxy filter, Postfix begins no queue file before DATA. Each begun message would count for `in_flow_delay`, and slow
+        // the real mail down.
         let mut options = vec![
             "smtpd_proxy_filter=unix:never-connected".to_owned(),
             "smtpd_proxy_options=speed_adjust".to_owned(),
@@ -185,14 +186,14 @@ impl TrialServer for Smtpd<'_> {
 }
 
 impl Smtpd<'_> {
-    /// The last lines of so many replies after the greeting.
+    /// Runs `smtpd` with some input, and returns the last line of each of the `expected` replies after the greeting.
     fn talk(&self, options: &[String], input: String, expected: usize) -> anyhow::Result<Vec<String>> {
         let postfix = self.postfix;
         let mut command = postfix.host.command_with(
             &[("MAIL_CONFIG", &postfix.directory)],
             &format!("{}/smtpd", postfix.get("daemon_directory")),
         );
-        // As the owner of Postfix, it applies all restrictions.
+        // Run `smtpd` as Postfix's own user, because only then does it apply all restrictions.
         command.args(["-S", "-u"]);
         if self.service.is_chrooted {
             command.arg("-c");

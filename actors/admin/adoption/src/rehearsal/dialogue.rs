@@ -14,7 +14,7 @@ use tokio::{
     net::TcpSocket,
 };
 
-/// For the whole dialogue. postscreen and a refused password each take seconds.
+/// The timeout for the whole dialogue. postscreen and a refused password each take seconds.
 const TIMEOUT: Duration = Duration::from_secs(45);
 const MAX_REPLY_BYTES: usize = 64 << 10;
 
@@ -31,14 +31,14 @@ pub(super) struct Client {
     pub(super) protocol: Protocol,
     pub(super) has_implicit_tls: bool,
     pub(super) hostname: String,
-    /// A name and its password.
+    /// The login name and password to try, if any.
     pub(super) login: Option<(String, String)>,
 }
 
 /// What a port has shown.
 #[derive(Default)]
 pub(super) struct Offer {
-    /// `None` without TLS.
+    /// The certificate that the port has shown; `None` without TLS.
     pub(super) certificate: Option<Vec<u8>>,
     pub(super) takes_passwords: bool,
     pub(super) has_logged_in: bool,
@@ -139,7 +139,7 @@ impl Client {
             offer.has_logged_in = session.expect(&command).await.is_ok();
         }
 
-        // This only spares the log a lost connection.
+        // Log out, only so that the server's log does not show a lost connection.
         let _ = session
             .expect(if matches!(self.protocol, Protocol::Smtp | Protocol::Pop3) {
                 "QUIT"

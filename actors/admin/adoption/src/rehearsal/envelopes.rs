@@ -17,11 +17,11 @@ const CHECK_SENDERS: [&str; 2] = ["smtp", "check_senders"];
 
 #[derive(Default)]
 pub(super) struct Envelopes {
-    /// A few for each port.
+    /// The few general questions that are asked of each port.
     of_ports: Vec<Question>,
-    /// For each user. If the ports differ, the strictest counts.
+    /// The questions about each user's sender addresses. If the ports answer differently, the strictest answer counts.
     of_senders: Vec<Question>,
-    /// The aliases that lead to one account, with its address. This server lets that send from them.
+    /// The aliases that lead to one account, each with that account's address. This server lets the account send from them.
     own_aliases: BTreeMap<String, String>,
     /// The users who may send from no address to other servers.
     barred: BTreeMap<String, Ban>,
@@ -43,7 +43,7 @@ struct Question {
     /// The address of the user who has logged in.
     account: Option<String>,
     envelope: Envelope,
-    /// By the old site.
+    /// Whether the old site has accepted the envelope.
     is_accepted: bool,
 }
 
@@ -184,7 +184,7 @@ impl Envelopes {
         Ok(())
     }
 
-    /// By account and sender.
+    /// The old site's answers, by account and sender.
     pub(super) fn old_answers(&self) -> BTreeMap<(&str, &str), OldAnswer> {
         let mut answers = BTreeMap::new();
         for question in &self.of_senders {

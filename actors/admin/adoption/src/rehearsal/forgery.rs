@@ -21,7 +21,7 @@ pub(super) struct Forgeries {
 }
 
 impl Forgeries {
-    /// `recipient` is an address that takes mail.
+    /// Asks the old site whether a stranger may send as each user. `recipient` is an address that takes mail.
     pub(super) fn ask(
         smtp: &[OldPort<'_>],
         users: &[&str],

@@ -1,4 +1,4 @@
-//! Whether the things in the [logs](crate::history) would happen in the same way on the new server.
+//! Whether the logins and deliveries in the [logs](crate::history) would happen in the same way on the new server.
 //!
 //! Logins, senders and recipients are put to both servers by the other parts of the rehearsal, among those from the tables. This
 //! part counts their results. It adds a line of its own only for a loss that has none: a login on port 25, and mail of programs.
@@ -23,16 +23,17 @@ use crate::{
     whatif::Decisions,
 };
 
-/// The messages of programs that are put to the new server. A web form can have a sender for each visitor.
+/// The most messages of local programs that are tested on the new server. A web form can have a sender for each visitor.
 const MAX_LOCAL_MAIL: usize = 2_000;
-/// The things or people that one line names.
+/// The most entries or people that one line of the plan lists.
 const MAX_LISTED: usize = 100;
 const LOCAL_MAIL_ITEM: &str = "sendmail:refused";
 
-/// What the old site has said about a thing.
+/// What the old site now says about an entry from the logs.
 #[derive(Clone)]
 pub(crate) enum OldAnswer {
-    /// It still does it. `question` is observed if the new server does the same, and `line` tells why if not.
+    /// The old site still behaves as in the log. `question` is marked as observed if the new server does the same; otherwise the plan's
+    /// `line` tells why.
     Does {
         question: String,
         line: String,
@@ -41,23 +42,23 @@ pub(crate) enum OldAnswer {
     Unknown,
 }
 
-/// What would become of a thing.
+/// What would become of an entry from the logs on the new server.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Outcome {
-    /// With the name of the line that says how.
+    /// The new server behaves differently. The value is the name of the plan's line that says how.
     Different(String),
     NotChecked,
-    /// The old site itself no longer does it.
+    /// The old site itself no longer behaves as in the log.
     Gone,
     Same,
 }
 
-/// The things in words, by their outcome.
+/// The descriptions of the entries from the logs, by their outcome.
 #[derive(Default)]
 struct Outcomes(BTreeMap<Outcome, Vec<String>>);
 
 impl OldAnswer {
-    /// For a question that has a line of the same name.
+    /// The answer "still works" for a question whose line in the plan has the same name.
     pub(crate) fn does(question: String) -> Self {
         Self::Does {
             line: question.clone(),
@@ -75,7 +76,7 @@ impl OldAnswer {
     }
 }
 
-/// Comes after all other comparisons.
+/// Sums up what becomes of the entries from the logs. Call it after all other comparisons.
 pub(super) fn compare(answers: &OldAnswers, new: &NewServer<'_>, plan: &mut Plan) -> anyhow::Result<()> {
     let history = Arc::clone(&answers.history);
     let mut outcomes = Outcomes::default();

@@ -15,7 +15,7 @@ use crate::{
     step::Step,
 };
 
-/// All names are in lower case.
+/// The login names from the logs, and what the old site says about them. All names are in lower case.
 pub(super) struct LoggedLogins {
     /// The address of the account for each name that can log in to the old site, also for those that the logs lack.
     pub(super) accounts: BTreeMap<String, String>,

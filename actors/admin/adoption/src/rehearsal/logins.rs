@@ -19,7 +19,7 @@ pub(super) struct Logins {
 }
 
 impl Logins {
-    /// The survey has asked Dovecot already.
+    /// Collects the logins from the survey, which has asked Dovecot already.
     pub(super) fn of(survey: &mut Survey) -> Self {
         let unknown = survey
             .users
@@ -35,7 +35,7 @@ impl Logins {
             );
         }
 
-        // A lookup also finds those whose hash no password matches.
+        // Leave out the users whose hash no password matches, although a lookup finds them.
         let mut users = survey.users.clone();
         users.retain(|user| {
             user.lacks_password()
@@ -87,7 +87,7 @@ impl Logins {
     }
 }
 
-/// `account` is the answer of `account show`, or null.
+/// Compares a user's login on the old site with the account on the new server. `account` is the answer of `account show`, or null.
 fn compare_account(plan: &mut Plan, user: &User, account: &Value) {
     let address = &user.address;
     let name = format!("login:{address}");

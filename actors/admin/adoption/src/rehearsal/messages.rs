@@ -186,7 +186,8 @@ impl Incoming {
     }
 }
 
-/// The server reads the message from its data directory, because its unit hides `/tmp`.
+/// Asks the new server what it would do with a test message. The server reads the message from its data directory, because its systemd
+/// unit hides `/tmp`.
 fn try_letter(
     new: &NewServer<'_>,
     port: u16,

@@ -9,7 +9,7 @@ use crate::{
 };
 
 const ITEM: &str = "postfix:mynetworks";
-/// The users whose addresses the client tries as senders.
+/// The most users whose addresses the relay client tries as senders.
 const MAX_SENDERS: usize = 20;
 
 /// What the old site has done with the mail of the first address of the first network of IPv4.
@@ -18,7 +18,7 @@ pub(super) enum Networks {
     Relayed {
         port: u16,
         envelope: Envelope,
-        /// The same mail from the addresses of users, as far as the old site has refused it.
+        /// The envelopes with users' addresses as senders that the old site has refused from this client.
         refused: Vec<Envelope>,
     },
     Refused,

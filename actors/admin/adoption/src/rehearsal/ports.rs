@@ -26,10 +26,10 @@ pub(super) struct Ports {
 
 struct Port {
     address: SocketAddr,
-    /// Whether it is for other servers. That it takes no logins any more has its own item.
+    /// Whether the port is for other mail servers. The loss of logins on such a port has its own item in the plan.
     is_for_servers: bool,
     client: Client,
-    /// `None` if the old site has not answered.
+    /// What the old site has offered on this port; `None` if it has not answered.
     old: Option<Offer>,
 }
 
@@ -89,7 +89,7 @@ impl Ports {
                     "password",
                     format!("the old site refuses this password of {name}"),
                 );
-                // More failures would lock the account here.
+                // Stop trying the login, because more failures would lock the account on the new server.
                 ports.iter_mut().for_each(|port| port.client.login = None);
             }
             Some(_) => {}
@@ -192,7 +192,7 @@ impl Ports {
     }
 }
 
-/// Whether anything listens there.
+/// Whether anything listens at this address.
 pub(crate) fn answers(address: &SocketAddr) -> bool {
     TcpStream::connect_timeout(&reachable(*address), Duration::from_secs(1)).is_ok()
 }

@@ -69,7 +69,7 @@ pub(super) fn catch_all_alias(domain: &str) -> String {
     format!("catch-all@{domain}")
 }
 
-/// A forwarding and a catch-all have one target. Several get an alias with this address.
+/// Reduces several targets to one, by planning an alias with this address. A forwarding and a catch-all can have only one target.
 fn one_target(plan: &mut Plan, item: ItemId, address: String, targets: Vec<String>) -> String {
     if let [only] = targets.as_slice() {
         return only.clone();
@@ -118,7 +118,7 @@ impl PlannedAliases {
             ..Self::default()
         };
 
-        // Of two steps about the same thing, the first is made.
+        // Go through the steps in reverse, because of two steps about the same thing only the first is made.
         for (_, step) in plan.steps.iter().rev() {
             aliases.add(step);
         }

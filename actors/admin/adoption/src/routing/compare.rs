@@ -33,7 +33,7 @@ impl OldRouting {
         Ok(())
     }
 
-    /// `of_root` is what the new server does with root's mail.
+    /// Compares where a stranger's mail goes on both sites. `of_root` is what the new server does with root's mail.
     fn compare_strangers(
         &self,
         new: &NewServer<'_>,
@@ -147,7 +147,7 @@ impl OldRouting {
         self.is_root(address) && self.of_strangers.get(&unknown) == Some(old) && is_kept
     }
 
-    /// Users whose mail differs in the same way share an item.
+    /// Compares where the users' own mail goes on both sites. Users whose mail differs in the same way share an item.
     fn compare_users(&self, new: &NewServer<'_>, plan: &mut Plan) -> anyhow::Result<()> {
         let due = new.due(self.of_users.iter());
         let answers = in_parallel(&due, THREADS, |mail| {
@@ -223,7 +223,7 @@ impl OldRouting {
     }
 }
 
-/// The answer of the new server. A question that it does not take gets an item.
+/// The answer of the new server. A question that the server rejects gets an item in the plan.
 fn unless_refused(
     answer: Result<Fates, Failure>,
     name: &str,

@@ -38,7 +38,8 @@ impl OldRouting {
             }
         }
 
-        // What others lead to comes first, so that they need no correction of their own: forwardings, catch-alls, short aliases.
+        // Correct the addresses that others lead to first, so that those others need no correction of their own. The order is
+        // forwardings, catch-alls, short aliases.
         answers.sort_by_key(|(address, fates)| {
             let is_account = aliases.accounts.contains(*address);
             (
@@ -130,7 +131,7 @@ impl OldRouting {
         })
     }
 
-    /// The output of cron jobs and backups goes to root, so only people who were named for it may get it.
+    /// Plans who gets root's mail. The output of cron jobs and backups goes to root, so only people who were named for it may get it.
     fn plan_root(&self, plan: &mut Plan, aliases: &PlannedAliases) {
         const REMEDY: &str =
             "it now waits until you name somebody in server.root_mail of the configuration file";
@@ -189,12 +190,13 @@ fn receivers_of(address: &str, fates: &Fates, aliases: &PlannedAliases) -> Optio
     });
     let receivers = BTreeSet::from_iter(fates.iter().filter_map(Fate::receiver).map(str::to_owned));
 
-    // Mail for a command must be refused, not discarded. A whole domain discards its mail by a route.
+    // Mail for an address that only leads to a command must be refused, not discarded. A whole domain discards its mail by a route.
     let is_discarded = fates[..] == [Fate::Discarded] && aliases.is_local(address) && !is_made_up(address);
     (!needs_route && (is_discarded || !receivers.is_empty())).then_some(receivers)
 }
 
-/// An unknown address and an alias that discards both have no receivers, but the mail of the first is refused.
+/// Whether the old site discards the mail for an address that the plan lacks. An unknown address and an alias that discards both have
+/// no receivers, but the mail of the first is refused.
 fn is_unplanned_discard(address: &str, fates: &Fates, aliases: &PlannedAliases) -> bool {
     fates[..] == [Fate::Discarded] && !aliases.has(address) && !aliases.has(&aliases.untagged(address))
 }

@@ -20,12 +20,12 @@ use crate::{
     server::{Failure, Server},
 };
 
-/// The recipients of the logs in one domain that may get an alias. More than these come from a pattern.
+/// The most recipients from the logs in one domain that may get an alias. More than these come from a pattern.
 const MAX_LEARNED: usize = 100;
 
 /// The recipients that were taken out of an [`OldRouting`].
 pub(crate) struct LoggedRecipients {
-    /// Those that the old site no longer takes.
+    /// The recipients that the old site no longer accepts.
     gone: BTreeSet<String>,
     aside: BTreeMap<String, Aside>,
     tables: PlannedAliases,
@@ -88,7 +88,7 @@ impl OldRouting {
             .find(|other| other != address && fates_of(other) == own)
     }
 
-    /// About mail that leaves the site.
+    /// What the old site does with mail that leaves the site.
     pub(crate) fn old_answer_for_outside(&self, plan: &Plan) -> OldAnswer {
         const DIFFERENCE: &str = "routing:outgoing";
 
@@ -217,7 +217,7 @@ impl LoggedRecipients {
 }
 
 impl Aside {
-    /// The line of the address that it is like, if the servers differ about that one too.
+    /// The plan's line for the address whose mail goes the same way, if the servers differ about that address too.
     fn line_of_cause(&self, plan: &Plan) -> Option<String> {
         let line = format!("routing:{}", self.like.as_ref()?);
         (!plan.observed.contains(&line)).then_some(line)
@@ -228,7 +228,8 @@ fn line_of_domain(domain: &str) -> String {
     format!("routing:logged@{domain}")
 }
 
-/// Postfix passes a tag on to the targets of an alias. The same people get the mail without it.
+/// The fates without the tags in their addresses. Postfix passes a tag on to the targets of an alias. The same people get the mail
+/// without it.
 fn without_tags(fates: &Fates, tables: &PlannedAliases) -> Fates {
     let mut untagged = comparable(fates);
     for fate in &mut untagged {

@@ -9,7 +9,7 @@ use crate::{
     whatif::{Decisions, Recipient, Refusal},
 };
 
-/// Forwardings that may follow each other.
+/// The longest chain of forwardings that is followed.
 const MAX_DEPTH: usize = 10;
 
 #[derive(Clone, Copy)]
@@ -30,7 +30,8 @@ pub(super) fn fates(server: &Server, address: &str, sender: Sender<'_>) -> Resul
     Ok(fates)
 }
 
-/// `whatif` ends at an account. Forwarding makes no second copy for one that gets the message directly.
+/// Follows an account's forwarding, because `whatif` stops at the account. Forwarding makes no second copy for an account that gets the
+/// message directly.
 fn follow_forwarding(
     server: &Server,
     fate: Fate,
@@ -64,7 +65,8 @@ fn follow_forwarding(
     Ok(())
 }
 
-/// The forwarding of an account goes on during a ban on sending, but `whatif` would refuse the account as a sender.
+/// The sender with which an account's forwarding is tested. The forwarding of an account goes on during a ban on sending, but `whatif`
+/// would refuse the account as a sender.
 fn forwarder<'a>(server: &Server, account: &'a str) -> Result<Sender<'a>, Failure> {
     let shown = server
         .look_up("account show", json!({"address": account}))?
@@ -92,7 +94,7 @@ fn what_if(server: &Server, address: &str, sender: Sender<'_>) -> Result<Fates, 
     Ok(decisions.recipients.into_iter().filter_map(fate).collect())
 }
 
-/// `None` if a route refuses the mail.
+/// The fate of one recipient in the answer of `whatif`. `None` if a route refuses the mail.
 fn fate(recipient: Recipient) -> Option<Fate> {
     let to = recipient.address.to_lowercase();
     Some(match recipient.route {

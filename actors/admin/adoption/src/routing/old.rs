@@ -15,7 +15,7 @@ use crate::{
     site::{Site, Survey},
 };
 
-/// So many users, evenly chosen, are asked where their mail to the outside goes, besides one of each domain.
+/// This many users, evenly chosen, are asked where their mail to the outside goes, besides one of each domain.
 const MAX_SENDERS: usize = 200;
 
 /// A message of a user who has logged in.
@@ -30,7 +30,7 @@ pub(super) struct UserMail {
 pub(crate) struct OldRouting {
     /// The name of the old MTA.
     pub(super) mta: &'static str,
-    /// By recipient. Empty fates mean that the mail is refused or bounces.
+    /// The fates of a stranger's mail, by recipient. Empty fates mean that the mail is refused or bounces.
     pub(crate) of_strangers: BTreeMap<String, Fates>,
     /// The recipients whose mail is accepted, and then bounces.
     pub(super) bouncing: BTreeSet<String>,
@@ -46,7 +46,7 @@ pub(crate) struct OldRouting {
 }
 
 impl OldRouting {
-    /// What cannot be asked becomes an item of the plan.
+    /// Asks the old site where mail goes. A question that cannot be asked becomes an item of the plan.
     pub(crate) fn ask(site: &Site, survey: &mut Survey, smtp: &[OldPort<'_>]) -> anyhow::Result<Self> {
         let mut routing = Self {
             mta: site.mta.name(),
@@ -80,7 +80,7 @@ impl OldRouting {
             }
         };
 
-        // Exim finds such loops itself.
+        // Only Postfix needs this check, because Exim finds such mail loops itself.
         if site.mta.as_postfix().is_some() {
             routing.remove_loops(&mut fates, &tables, &mut survey.plan);
         }
@@ -118,8 +118,9 @@ impl OldRouting {
         domain_of(&self.root_of_host)
     }
 
-    /// Postfix sends the mail for a host name that is not in `mydestination` to the mail servers of that name. That is the machine
-    /// itself, so the mail bounces. A probe does not show this, because it asks neither DNS nor another server.
+    /// Marks mail that would loop as bouncing. Postfix sends the mail for a host name that is not in `mydestination` to the mail
+    /// servers of that name. That is the machine itself, so the mail bounces. A probe does not show this, because it asks neither DNS
+    /// nor another server.
     fn remove_loops(&self, answers: &mut BTreeMap<Probe, Fates>, tables: &PlannedAliases, plan: &mut Plan) {
         let host = self.host();
         let is_loop = |fate: &Fate| matches!(fate, Fate::Sent { to, by: None } if domain_of(to) == host);
@@ -176,7 +177,8 @@ impl OldRouting {
         refused
     }
 
-    /// The null sender passes checks that a made-up sender fails. But some recipients, such as groups, refuse only the null sender.
+    /// The port's reply to a stranger for each recipient. The null sender passes checks that a made-up sender fails. But some
+    /// recipients, such as groups, refuse only the null sender.
     fn replies_to_strangers(&self, port: &OldPort<'_>) -> anyhow::Result<Vec<String>> {
         let envelope = |from: &str, to: &str| Envelope {
             from: from.to_owned(),
@@ -260,7 +262,7 @@ fn probe(from: &str, to: &str) -> Probe {
     }
 }
 
-/// By default, Postfix refuses to relay with 454.
+/// Whether an SMTP reply is a final refusal. By default, Postfix refuses to relay with 454.
 fn is_refusal(reply: &str) -> bool {
     reply.starts_with('5') || reply.starts_with("454")
 }
@@ -369,7 +371,8 @@ impl<'s> MailboxOwners<'s> {
         Some(Fate::Account(address.clone()))
     }
 
-    /// `None` if the mail bounces. Only the mailbox of a real recipient is worth an account: Dovecot may call any name a user.
+    /// The fate of the mail for a destination; `None` if it bounces. Only the mailbox of a real recipient is worth an account: Dovecot
+    /// may call any name a user.
     fn fate(&self, destination: Destination, is_real_recipient: bool) -> Option<Fate> {
         let login = match destination {
             Destination::Sent { to, by } => return Some(Fate::Sent { to, by }),

@@ -135,7 +135,8 @@ impl OldRouting {
         }
     }
 
-    /// A local domain would swallow the mail for a host name that has mail servers of its own.
+    /// Whether the host name may become a local domain. A local domain would swallow the mail for a host name that has mail servers of
+    /// its own.
     fn may_host_be_local(&self) -> bool {
         let mut of_root = self.of_root.iter().flat_map(|(_, fates)| fates);
         let leaves_by_mx =

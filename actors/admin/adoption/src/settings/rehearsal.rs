@@ -15,10 +15,10 @@ use toml_edit::{Item, Value};
 use super::{ConfigFile, set};
 use crate::journal::{Journal, replace_file};
 
-/// The address from which twins are asked. No other program of the machine uses it by chance.
+/// The address from which the twins (test copies of the listeners) are probed. No other program of the machine uses it by chance.
 pub(crate) const PROBER: Ipv4Addr = Ipv4Addr::new(127, 86, 86, 86);
 
-/// How the name of a twin begins. The port of its listener follows.
+/// The prefix of a twin's name. The port of the original listener follows it.
 const TWIN: &str = "rehearsal-";
 
 const FIRST_UNPRIVILEGED_PORT: u16 = 1024;
@@ -48,7 +48,7 @@ const SECRETS_OF_ROUTES: [&str; 8] = [
     "scope",
 ];
 
-/// Where twins listen.
+/// Where the twins (test copies of the adopted listeners) listen.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
     /// On free ports of loopback, while the old site runs.
@@ -59,11 +59,11 @@ pub(crate) enum Place {
 
 pub(crate) struct Twin {
     pub(crate) name: String,
-    /// Those of its listener.
+    /// The ports of the listener that this twin copies.
     pub(crate) ports: Vec<u16>,
-    /// Where [`PROBER`] reaches it.
+    /// Where [`PROBER`] reaches the twin.
     pub(crate) address: SocketAddr,
-    /// Whether its listener has an `allow_from` of its own, which the twin cannot show.
+    /// Whether the original listener has an `allow_from` of its own, which the twin cannot show.
     pub(crate) is_restricted: bool,
 }
 
@@ -71,7 +71,7 @@ impl ConfigFile<'_> {
     pub(crate) fn add_twins(&mut self, journal: &Journal, place: Place) -> anyhow::Result<Vec<Twin>> {
         self.remove_twins();
         let mut twins = Vec::new();
-        // They stay open to the end, so that no port is chosen twice.
+        // The sockets of the free ports stay open to the end, so that no port is chosen twice.
         let mut free_ports = Vec::new();
 
         for listener in &journal.listeners {

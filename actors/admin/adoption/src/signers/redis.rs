@@ -18,7 +18,7 @@ const MAX_REPLY_BYTES: u64 = 64 << 10;
 pub(super) struct Redis(BufReader<TcpStream>);
 
 impl Redis {
-    /// `settings` is a section of rspamd's configuration.
+    /// Connects to Redis. `settings` is a section of rspamd's configuration.
     pub(super) fn connect(host: &Host, settings: &Value) -> anyhow::Result<Self> {
         let servers = text(settings, "read_servers")
             .or(text(settings, "servers"))
@@ -48,7 +48,7 @@ impl Redis {
         Ok(redis)
     }
 
-    /// `None` if the reply has no string.
+    /// Sends a command to Redis, and returns the reply; `None` if the reply has no string.
     pub(super) fn ask(&mut self, words: &[&str]) -> anyhow::Result<Option<String>> {
         let mut request = format!("*{}\r\n", words.len());
         for word in words {

@@ -75,7 +75,8 @@ fn record(plan: &mut Plan, name: &str, result: anyhow::Result<()>) {
     }
 }
 
-/// Users work meanwhile, so only the folders that have not changed during the copy are compared.
+/// Compares the copied folders with Dovecot's counts. Users work meanwhile, so only the folders that have not changed during the copy
+/// are compared.
 fn compare_folders(plan: &mut Plan, before: &Statuses, mut after: Statuses, copy: &MailCopy<'_>) {
     for (address, folders) in &mut after {
         let earlier = before.get(address);
@@ -95,7 +96,7 @@ fn compare_folders(plan: &mut Plan, before: &Statuses, mut after: Statuses, copy
     }
 }
 
-/// The twins of a rehearsal have high ports, which any user may open.
+/// Checks that the server may open ports below 1024. The twins of a rehearsal have high ports, which any user may open.
 fn check_low_ports(target: &Target<'_>) -> anyhow::Result<()> {
     let mut file = target.config_file()?;
     if !file.add_low_twin(&target.journal) {
