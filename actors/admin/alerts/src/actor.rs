@@ -20,7 +20,7 @@ impl Actor for RoutineChecks {
     type State = HeldTasks;
 
     async fn pre_start(ctx: &Context<Msg>, args: Self::Args) -> Result<HeldTasks, ActorError> {
-        // Each has a task of its own, so that DNS servers that do not answer delay nothing else.
+        // Each kind of check has a task of its own, so that DNS servers that do not answer delay nothing else.
         let mut tasks = ctx.tasks();
         tasks.spawn("store checks", routine::store_rounds(args.clone()));
         tasks.spawn("alerts", notify::rounds(args.clone()));

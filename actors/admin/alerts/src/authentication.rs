@@ -18,7 +18,7 @@ pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> 
         .read(move |store| current_refusals(&store.snapshot(), now))
         .await?;
 
-    // Mail from a deleted domain will never end its refusal.
+    // Leave out the refusals of mail from deleted domains, because no later delivery will ever clear them.
     let directory = context.service::<Directory>()?.snapshot();
     refusals.retain(|refusal| {
         refusal.is_about_address()

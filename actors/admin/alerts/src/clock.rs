@@ -7,7 +7,7 @@ use runtime::clock::Clock;
 
 use crate::{AttentionKind, DailyReport};
 
-/// A jump of this size is an error: if it is believed, mail is returned and deleted days too early.
+/// A jump of the clock of this size is an error: if it is believed, mail is returned and deleted days too early.
 const LARGE_JUMP: Duration = Duration::from_hours(24);
 
 pub(crate) fn add_to(report: &mut DailyReport, clock: Clock) {

@@ -21,7 +21,7 @@ pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> 
     Ok(())
 }
 
-/// `None` without connected accounts. Blocks.
+/// A summary of how many connected accounts fail. `None` without connected accounts. Blocks.
 fn summary(view: &View) -> Result<Option<String>, Problem> {
     let mut total = 0;
     let mut failing = 0;

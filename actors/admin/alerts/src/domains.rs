@@ -9,7 +9,7 @@ use zones::{CheckResult, CheckedRecord, Checker, Readiness};
 
 use super::{Attention, AttentionKind, Gap, counted};
 
-/// Days before today whose TLS reports need attention. A report comes on the day after.
+/// For how many days before today a TLS report needs attention. A report arrives on the day after the one that it covers.
 const REPORT_DAYS: u32 = 2;
 
 #[derive(Clone, Default)]

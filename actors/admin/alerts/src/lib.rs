@@ -33,9 +33,9 @@ use serde::{Deserialize, Serialize};
 
 use self::routine::RoutineChecks;
 
-/// Problems of one kind that are shown.
+/// The most problems of one kind that are shown.
 const MAX_SHOWN: usize = 5;
-/// Problems of one kind that are kept, so that an alert can tell whether its problem is gone.
+/// The most problems of one kind that are kept, so that an alert can tell whether its problem is gone.
 const MAX_OF_KIND: usize = 100;
 
 /// How to get a result that the routine checks do not have yet.
@@ -54,7 +54,7 @@ pub struct CheckRoutine {}
 pub struct DailyReport {
     at: Time,
     summary: String,
-    /// Messages since midnight UTC.
+    /// Messages received since midnight UTC.
     received: u64,
     sent: u64,
     #[serde(flatten)]
@@ -74,9 +74,9 @@ pub struct DailyReport {
 
 #[derive(Clone, Default, Serialize, JsonSchema)]
 struct AttentionList {
-    /// Errors first; at most five of each kind.
+    /// The problems, errors first; at most five of each kind.
     problems: Vec<Attention>,
-    /// How many were left out.
+    /// How many problems were left out.
     more_problems: usize,
 }
 
@@ -88,7 +88,7 @@ struct Attention {
     why: String,
     /// A command of the shell that helps.
     command: String,
-    /// One that shows the problem, if `command` changes something.
+    /// A command that shows the problem, if `command` changes something.
     #[serde(skip)]
     evidence: Option<String>,
     /// Whether the server takes no mail because of this problem. The heartbeat is then withheld.
@@ -97,7 +97,7 @@ struct Attention {
     level: Severity,
     #[schemars(extend("x-json-only" = true))]
     kind: AttentionKind,
-    /// The message, domain, account, webhook, crash or other object that it is about.
+    /// The message, domain, account, webhook, crash or other object that the problem is about.
     #[schemars(extend("x-json-only" = true))]
     object: Option<String>,
     tenant: Option<String>,
@@ -164,7 +164,7 @@ struct Gap {
 struct CheckRow {
     name: &'static str,
     result: String,
-    /// The time of its oldest result; null if there is none.
+    /// The time of the check's oldest result; null if there is none.
     at: Option<Time>,
     is_problem: bool,
 }
@@ -274,7 +274,7 @@ impl DailyReport {
         self.check(name, "not checked yet".to_owned(), at, kinds);
     }
 
-    /// Adds a check, after the problems of these kinds.
+    /// Adds the row of a check. Call it after the problems of these kinds have been added.
     fn check(&mut self, name: &'static str, result: String, at: Option<Timestamp>, kinds: &[AttentionKind]) {
         let is_problem = self
             .found

@@ -58,11 +58,12 @@ const QUORUM_SERVICE: &str = "quorum alert";
 const CHECK_TIME: Duration = Duration::from_secs(60);
 /// How long the store or another node is waited for.
 const ANSWER_TIME: Duration = Duration::from_secs(5);
-/// After this time a receiver gets no further notification in a round.
+/// A receiver gets no further notification in a round once sending to it has taken this long.
 const SENDING_TIME: Duration = Duration::from_secs(15);
-/// Nor does it after so many failures. One notification that it refuses must not keep back the others.
+/// A receiver is skipped for the rest of a round after this many failures. One notification that it refuses must not hold back the
+/// others.
 const MAX_FAILURES: usize = 3;
-/// Silences at the same time.
+/// The most silences that can exist at the same time.
 const MAX_SILENCES: usize = 256;
 
 pub(crate) async fn rounds((checks, context): (RoutineChecks, AdminContext)) {
@@ -78,7 +79,7 @@ pub(crate) async fn rounds((checks, context): (RoutineChecks, AdminContext)) {
     loop {
         sleep(context.config().alerts.interval).await;
         let config = postmaster::config_with_receiver(&context);
-        // Other nodes show the results of this one, also without receivers.
+        // In a cluster the checks run even without receivers, because other nodes show this node's results.
         let is_asked = has_metrics(&config) || context.cluster.is_some();
         if is_asked || config.alerts.heartbeat.is_some() || !config.notify.is_empty() {
             Box::pin(round(&checks, &context, &config)).await;
@@ -117,7 +118,8 @@ async fn round(checks: &RoutineChecks, context: &AdminContext, config: &Config) 
         });
     }
     if sends_quorum && context.cluster.is_some() {
-        // One node of each side of a partition reports. It goes on when one with a lower number returns.
+        // One node on each side of a network partition reports the lost quorum. It keeps reporting when a node with a lower number
+        // returns.
         let ledger = load(checks, context, Keeping::File).await;
         if ledger.alerts.is_empty() && !reports_for_its_side(context) {
             quorum.problems.clear();
@@ -145,7 +147,7 @@ struct Findings {
     is_complete: bool,
 }
 
-/// Without `with_shared`, the records of tenants are not checked.
+/// Runs the checks of `today`. Without `with_shared`, the records of tenants are not checked.
 async fn run_checks(context: &AdminContext, with_shared: bool) -> Findings {
     let mut report = DailyReport::new(context.clock.timestamp());
     let check = async {
@@ -155,7 +157,7 @@ async fn run_checks(context: &AdminContext, with_shared: bool) -> Findings {
             let read = context.read(move |_| tenant::report(&shared, Scopes::ALL));
             of_tenants = read.await.map(|found| report = found);
         }
-        // Also after a failure, whose cause may be among these: a shard that is down.
+        // Run the server's checks even if those of the tenants have failed, because they may find the cause: a shard that is down.
         of_tenants.and(server::add_to(&mut report, context).await)
     };
     let checked = within(CHECK_TIME, check).await;
@@ -186,7 +188,7 @@ impl Findings {
         }
     }
 
-    /// Without `with_shared`, only the problems of this node are kept.
+    /// Turns the findings into an observation. Without `with_shared`, only the problems of this node are kept.
     fn observation(&self, context: &AdminContext, with_shared: bool) -> Observation {
         let node = name_of(context, context.number());
         let problems = &self.report.found.problems;
@@ -217,7 +219,7 @@ impl Findings {
     }
 }
 
-/// With a node, its commands are run there.
+/// Turns a problem into the symptom of an alert. If a node is given, the symptom's commands are run on that node.
 fn symptom(problem: &Attention, node: Option<&str>) -> Symptom {
     let rule = problem.kind.rule();
     let object = problem.object.as_deref().filter(|_| rule.is_per_object());
@@ -249,7 +251,8 @@ fn name_of(context: &AdminContext, node: message::NodeId) -> Option<String> {
     Some(members.into_iter().find(|(number, _)| *number == node)?.1)
 }
 
-/// Updates the alerts, and sends what is due. They are saved first, so that whoever may have got one also gets its end.
+/// Updates the alerts, and sends what is due. The alerts are saved first, so that a receiver that may have got an alert also gets its
+/// resolution.
 async fn report(
     checks: &RoutineChecks,
     context: &AdminContext,
@@ -317,7 +320,7 @@ fn file(context: &AdminContext) -> PathBuf {
     context.config().server.data.join("alerts.json")
 }
 
-/// What is in memory comes first: it may not have been saved.
+/// Loads the alerts. A ledger in memory takes precedence, because it may not have been saved.
 async fn load(checks: &RoutineChecks, context: &AdminContext, keeping: Keeping) -> AlertLedger {
     if let Some(ledger) = checks.results().alerts.ledgers.get(&keeping) {
         return ledger.clone();
@@ -348,7 +351,7 @@ async fn read(context: &AdminContext, keeping: Keeping) -> Result<AlertLedger, P
     Ok(ledger.unwrap_or_default())
 }
 
-/// Saves what has changed. Alerts are also sent if that fails, which may be what they are about.
+/// Saves what has changed. Alerts are sent even if saving fails, because that failure may be what they are about.
 async fn save(checks: &RoutineChecks, context: &AdminContext, keeping: Keeping, ledger: &AlertLedger) {
     checks.results().alerts.ledgers.insert(keeping, ledger.clone());
     let write = async {

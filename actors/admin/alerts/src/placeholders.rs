@@ -18,12 +18,12 @@ use tokio::time::sleep;
 
 use crate::{AttentionKind, AttentionList, DailyReport, counted, routine::RoutineChecks, tenant::BUDGET};
 
-/// Passwords that are examined while the caller waits.
+/// How many passwords are examined while the caller waits.
 const AT_ONCE: usize = 16;
 
 pub(crate) const INTERVAL: Duration = Duration::from_mins(1);
 
-/// The pause after each password is so many times as long as its hashes took.
+/// The pause after each password is this many times as long as its hashes took.
 const REST_FACTOR: u32 = 10;
 
 /// What is known about the passwords of all accounts.
@@ -31,13 +31,14 @@ const REST_FACTOR: u32 = 10;
 pub(crate) struct Passwords {
     /// The hash that each account had when it was examined.
     examined: HashMap<AccountId, PasswordHash>,
-    /// Those of them that were made from a placeholder.
+    /// The examined hashes that were made from a placeholder.
     placeholders: HashMap<AccountId, PasswordHash>,
     /// How many passwords of each tenant the latest round has still to examine.
     remaining: HashMap<TenantId, usize>,
 }
 
-/// A hash that was imported as such was not made from a placeholder, and may be very slow to check.
+/// An account's password hash, if this server has computed it. A hash that was imported as such was not made from a placeholder, and
+/// may be very slow to check.
 fn own_hash(snapshot: &DirectorySnapshot, account: AccountId) -> Option<&PasswordHash> {
     snapshot
         .credentials(account)?
@@ -47,7 +48,7 @@ fn own_hash(snapshot: &DirectorySnapshot, account: AccountId) -> Option<&Passwor
 }
 
 impl RoutineChecks {
-    /// Looks at all accounts of the tenant.
+    /// The accounts of a tenant whose passwords have not been examined yet. This looks at all its accounts.
     fn unexamined(&self, snapshot: &DirectorySnapshot, tenant: TenantId) -> Vec<AccountId> {
         let mut found = Vec::new();
         for account in snapshot.accounts_of(tenant) {
@@ -125,7 +126,7 @@ impl RoutineChecks {
         round
     }
 
-    /// Blocks.
+    /// Tests whether an account's password is a placeholder, and remembers the result. Blocks.
     fn examine_password(&self, snapshot: &DirectorySnapshot, account: AccountId) {
         let Some(credentials) = snapshot.credentials(account) else {
             return;
@@ -137,7 +138,7 @@ impl RoutineChecks {
         let mut candidates = COMMON.into_iter().map(Secret::new);
         let is_placeholder = match &credentials.scram {
             Some(verifier) => candidates.any(|it| verifier.is_of(&it)),
-            // Argon2 costs far more.
+            // Try only the first two placeholders, because an Argon2 hash costs far more to verify.
             None => candidates.take(2).any(|it| hash.verify(&it)),
         };
 
@@ -149,7 +150,7 @@ impl RoutineChecks {
     }
 }
 
-/// Blocks.
+/// Adds the accounts with a placeholder as their password to the report. Blocks.
 pub(crate) fn add_to(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
     let checks = context.service::<RoutineChecks>()?;
     let snapshot = context.service::<Directory>()?.snapshot();

@@ -31,20 +31,20 @@ use super::{
 
 /// The pause before each round.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10 * 60);
-/// After the store was read, a further pause is so many times as long as that took.
+/// After the store was read, a further pause is this many times as long as the reading took.
 const REST_FACTOR: u32 = 50;
-/// Domains that are read at once.
+/// How many domains are read from the store at once.
 const DOMAINS_AT_ONCE: usize = 1024;
 /// Correct DNS records are looked up again after this time, others in every round.
 const DNS_LIFETIME: Duration = Duration::from_secs(60 * 60);
 
-/// The results of the checks. Copies share them.
+/// The results of the checks. Clones of this handle share the same results.
 #[derive(Clone)]
 pub struct RoutineChecks {
     results: Arc<Mutex<CheckResults>>,
     /// Begins the next round early, because a result is missing.
     pub(crate) wanted: Arc<Notify>,
-    /// Not the threads for reads, which deliveries wait for.
+    /// The thread for the checks. They do not use the thread pool for reads, because deliveries wait for that pool.
     thread: BlockingPool,
 }
 
@@ -147,7 +147,7 @@ impl RoutineChecks {
     }
 }
 
-/// Leaves out the tenants of a shard that is down. They lose their results, and count as not checked.
+/// Lists the tenants to check, without the tenants of a shard that is down. They lose their results, and count as not checked.
 async fn tenants(context: &AdminContext) -> Result<Vec<TenantId>, Problem> {
     let tenants = context
         .read(|store| records::tenants(&store.snapshot().skip_unavailable()))
@@ -168,7 +168,7 @@ pub(crate) async fn dns_round((checks, context): (RoutineChecks, AdminContext)) 
     log_failure(Box::pin(checks.check_dns(&context, DNS_LIFETIME)).await);
 }
 
-/// The older results stay, with their time.
+/// Logs a routine check that has failed. Its older results stay, with their time.
 fn log_failure(result: Result<(), Problem>) {
     if let Err(why) = result {
         tracing::warn!(target: "angarium::admin", %why, "a routine check has failed");

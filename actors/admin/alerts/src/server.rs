@@ -24,11 +24,11 @@ use super::{
 };
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-/// A weekly backup is never so old.
+/// The age at which the last backup needs attention. A weekly backup never gets this old.
 const OLD_BACKUP: Duration = DAY.saturating_mul(8);
 /// A backup that is dated no further in the future than this still has a useful age.
 const FUTURE_TOLERANCE: Duration = DAY;
-/// The disk needs attention when it has less than so many times `store.reserve` left for mail.
+/// The disk needs attention when it has less than this many times `store.reserve` left for mail.
 const RESERVES_AHEAD: u64 = 4;
 
 pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
@@ -140,7 +140,7 @@ fn add_disk(report: &mut DailyReport, context: &AdminContext) {
     report.check("Disk", free, Some(report.at.0), &[AttentionKind::Disk]);
 }
 
-/// A database that is down needs no check: all others fail then, which raises the same alert.
+/// Reports a database that refuses changes. A database that is down needs no check: all others fail then, which raises the same alert.
 fn add_database(report: &mut DailyReport, context: &AdminContext) {
     if let Some(why) = context.store.refusal() {
         let what = "The database refuses changes".to_owned();
@@ -357,7 +357,7 @@ async fn add_dns_providers(report: &mut DailyReport, context: &AdminContext) -> 
 fn add_dns_lists(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
     let config = context.config();
     for (name, fault) in &context.service::<RoutineChecks>()?.results().lists {
-        // It may have been removed since.
+        // The list may have been removed from the configuration since it was checked.
         let Some(list) = config.dns_lists.get(name) else {
             continue;
         };

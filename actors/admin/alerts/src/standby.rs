@@ -26,7 +26,7 @@ pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> 
 /// The name of a database, and whether its commits are set to wait for a standby.
 type StandbySetting = (String, Result<bool, StoreError>);
 
-/// Blocks.
+/// Reads for each database whether its commits wait for a standby. Blocks.
 fn read_settings(context: &AdminContext) -> Vec<StandbySetting> {
     let mut databases = Vec::new();
     if let Some(engine) = context.store.remote_engine::<PostgresEngine>() {

@@ -25,11 +25,11 @@ use store::{
 
 use super::{Attention, AttentionKind, AttentionList, counted};
 
-/// Records that are read at once.
+/// How many records are read at once.
 const PAGE: usize = 256;
-/// Mail that is not delivered by then needs attention. Greylisting is over sooner.
+/// Mail that is not delivered within this time needs attention. Greylisting is over sooner.
 const LONG_WAIT: Duration = Duration::from_secs(60 * 60);
-/// Groups of waiting mail, above which domains are no longer told apart.
+/// The number of groups of waiting mail above which domains are no longer told apart.
 const MAX_GROUPS: usize = 1000;
 /// The share of its limit from which an account needs attention.
 const NEARLY_FULL_PERCENT: u64 = 90;
@@ -43,10 +43,10 @@ pub(crate) enum Survey {
 #[derive(Clone)]
 pub(crate) struct SurveyResult {
     pub(crate) at: Timestamp,
-    /// Queued messages, or nearly full accounts.
+    /// The number of queued messages, or of nearly full accounts.
     pub(crate) count: usize,
     pub(crate) found: AttentionList,
-    /// About the operator's webhooks, whose events wait in the queues of tenants.
+    /// The problems of the operator's webhooks, whose events wait in the queues of tenants.
     pub(crate) of_server: AttentionList,
 }
 
@@ -72,7 +72,7 @@ impl Survey {
     }
 }
 
-/// Returns whether some of the budget is left.
+/// Subtracts records from the budget. Returns whether some of the budget is left.
 fn spend(budget: &mut usize, records: usize) -> bool {
     *budget = budget.saturating_sub(records);
     *budget > 0
@@ -83,7 +83,7 @@ struct StuckMail {
     first: MessageId,
     last: MessageId,
     messages: usize,
-    /// Of the first.
+    /// The reason of the group's first message.
     why: String,
 }
 
@@ -94,7 +94,7 @@ struct StuckGroups(BTreeMap<GroupKey, StuckMail>);
 type GroupKey = (AttentionKind, Option<String>, bool);
 
 impl StuckGroups {
-    /// Adds a recipient. Those of one message follow each other, and count once.
+    /// Adds a recipient. The recipients of one message follow each other, and count once.
     fn add(&mut self, mut key: GroupKey, message: MessageId, why: &str) {
         if self.0.len() >= MAX_GROUPS && !self.0.contains_key(&key) {
             key.1 = None;
@@ -181,7 +181,7 @@ fn obstacle<'r>(
             Some((AttentionKind::Webhook, domain?.split('.').next(), &why.text))
         }
         (Route::Webhook(_), ..) => None,
-        // It expires by itself.
+        // Mail in quarantine needs no attention, because it expires by itself.
         _ if recipient.is_quarantined() => None,
         // The reason begins with the account.
         (_, RecipientState::Held { why, .. }, _) if why.kind == ReasonKind::RateLimit && domain.is_some() => {
@@ -191,7 +191,7 @@ fn obstacle<'r>(
                 &why.text,
             ))
         }
-        // In a group of its own, so that other held mail does not hide it.
+        // Mail for root gets a group of its own, so that other held mail does not hide it.
         (_, RecipientState::Held { why, .. }, _) if ::queue::root_mail::is_written_to_root(recipient) => {
             Some((AttentionKind::Held, Some("root"), &why.text))
         }

@@ -17,11 +17,11 @@ use super::{
     AttentionKind, AttentionList, DailyReport, NOT_YET, counted, routine::RoutineChecks, surveys::Survey,
 };
 
-/// Records that a survey reads while the caller waits.
+/// The most records that a survey reads while the caller waits.
 pub(crate) const BUDGET: usize = 2000;
 /// The share of a limit from which a tenant needs attention.
 const NEAR_LIMIT_PERCENT: u64 = 80;
-/// Pending domains of a tenant that are counted.
+/// The most pending domains of a tenant that are counted.
 const MAX_PENDING: usize = 100;
 
 /// The kinds of problems that are found in the records of tenants. Their alerts do not end while a shard is down.
@@ -44,11 +44,11 @@ const KINDS_OF_TENANTS: [AttentionKind; 12] = [
 struct ShownTenant {
     id: TenantId,
     name: Option<String>,
-    /// Older results are those of an erased tenant with the same id.
+    /// When the tenant was created. Results from before that time belong to an erased tenant with the same id.
     created: Timestamp,
 }
 
-/// Each part needs the scope of the list that would show the same.
+/// Builds the tenants' part of the report. Each part needs the scope of the list that would show the same.
 pub(crate) fn report(context: &AdminContext, scopes: Scopes) -> Result<DailyReport, Problem> {
     let now = context.clock.timestamp();
     let mut view = context.store.snapshot();
@@ -150,7 +150,7 @@ fn add_limits(
             Resource::Messages => ("stored messages", "it gets no mail"),
             Resource::Sent => ("sent messages a day", "it cannot send until midnight UTC"),
             Resource::Accounts => ("accounts", "none can be added"),
-            // One domain of one is the normal state.
+            // These limits raise no warning: using the only domain that a tier allows is the normal state.
             Resource::Domains | Resource::Deliveries => continue,
         };
         let percent @ NEAR_LIMIT_PERCENT.. = meter.percent() else {
@@ -198,7 +198,7 @@ fn add_pending_domains(
     Ok(())
 }
 
-/// Without their URLs, which can contain secrets.
+/// Adds the disabled webhooks to the report, without their URLs, which can contain secrets.
 fn add_webhooks(found: &mut AttentionList, view: &View, tenant: TenantId) -> Result<(), Problem> {
     for webhook in webhook::webhooks(view, tenant)? {
         if let (Some(why), id) = (&webhook.disabled, &webhook.id) {
@@ -302,7 +302,7 @@ fn add_dns(
         }
 
         for (domain, result) in results {
-            // It may have been deleted since.
+            // The domain may have been deleted since it was checked.
             if directory::tenant_of_domain(view, &domain)? == Some(tenant.id) {
                 checked += 1;
                 at = Some(result.at.min(at.unwrap_or(result.at)));
@@ -333,7 +333,7 @@ fn add_dns(
         0 if !::directory::dns::has_records(&context.config()) => {
             Some("not checked on a server for development or tests".to_owned())
         }
-        // A result, so that the alert of the last domain ends when that is deleted.
+        // Give a result even without domains, so that the alert about the last domain ends when that domain is deleted.
         0 if context.service::<Directory>()?.snapshot().domains() == 0 => Some("no domains".to_owned()),
         0 => None,
         _ if wrong > 0 => Some(format!("problems with {wrong} of {domains}")),

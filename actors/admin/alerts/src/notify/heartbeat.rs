@@ -58,7 +58,7 @@ pub(crate) async fn run((checks, context): (RoutineChecks, AdminContext)) {
     }
 }
 
-/// `fitness` is the result of a round since the last heartbeat, if there was one.
+/// Sends one heartbeat, if the server can take mail. `fitness` is the result of a round since the last heartbeat, if there was one.
 async fn beat(context: &AdminContext, config: &Config, fitness: Option<Fitness>) -> LastBeat {
     let Some(url) = config.alerts.heartbeat.as_ref().filter(|_| context.is_leading()) else {
         return LastBeat::NotTried;
@@ -81,7 +81,7 @@ async fn beat(context: &AdminContext, config: &Config, fitness: Option<Fitness>)
     }
 }
 
-/// The checks of a round only read, so they do not see a store that cannot write.
+/// Tests that the store can commit. The checks of a round only read, so they do not see a store that cannot write.
 async fn test_store(context: &AdminContext, config: &Config) -> Result<(), String> {
     if let Some(reason) = context.unready() {
         return Err(reason);

@@ -5,8 +5,8 @@
 //! While a rule has 100 problems or more, an alert that is not among the first 100 is not resolved: its problem may only be
 //! missing from the list.
 //!
-//! That gives retries without the mail queue, which may be the problem. A receiver is noted before the first attempt,
-//! because an attempt without an answer may have opened an incident that must be closed.
+//! Comparing alerts with confirmations gives retries without the mail queue, which may be the problem. A receiver is noted before the
+//! first attempt, because an attempt without an answer may have opened an incident that must be closed.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -24,9 +24,9 @@ use super::{
 };
 use crate::{AttentionKind, Severity};
 
-/// Open alerts of one rule. Further problems wait. Warnings may take only half of the places, so they keep no error waiting.
+/// The most open alerts of one rule. Further problems wait. Warnings may take only half of the places, so they keep no error waiting.
 const MAX_OF_RULE: usize = 10;
-/// Octets of a text or a name. All alerts are saved in one record.
+/// The longest text or name in an alert, in bytes. All alerts are saved in one record.
 pub(super) const MAX_TEXT: usize = 240;
 /// How long the end of an alert is offered to a receiver that fails.
 const RESOLVED_TIME: Duration = Duration::from_secs(24 * 60 * 60);
@@ -34,14 +34,14 @@ const RESOLVED_TIME: Duration = Duration::from_secs(24 * 60 * 60);
 /// A problem that a check has found.
 #[derive(Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Symptom {
-    /// Its rule, and as far as they apply node, tenant and object, with colons between them.
+    /// The alert's name: its rule, and as far as they apply node, tenant and object, with colons between them.
     pub(super) alert: String,
     pub(super) level: Severity,
     pub(super) what: String,
     pub(super) why: String,
     /// A command of the shell that shows the evidence.
     pub(super) evidence: String,
-    /// One that helps.
+    /// A command of the shell that helps.
     pub(super) command: String,
 }
 
@@ -58,11 +58,11 @@ pub(super) struct Observation {
 /// What the tasks have found, for operations and other nodes.
 #[derive(Default)]
 pub(crate) struct AlertResults {
-    /// Of this node.
+    /// The last observation of this node.
     pub(super) observed: Option<Observation>,
-    /// Those that this node keeps now.
+    /// The ledgers of alerts that this node keeps now.
     pub(super) ledgers: BTreeMap<Keeping, AlertLedger>,
-    /// Without receivers no alerts are kept. This has that of a lost quorum, from the last round.
+    /// The alert about a lost quorum from the last round, for a server without receivers, which otherwise keeps no alerts.
     pub(super) unsent_quorum: AlertLedger,
     /// The result of the last round, if this node ran that round as the leader, and after the last heartbeat.
     pub(super) fitness: Option<Fitness>,
@@ -87,16 +87,16 @@ impl AlertResults {
 /// Where alerts are kept.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Keeping {
-    /// That of a lost quorum, during which the store takes nothing.
+    /// In a file: the alert about a lost quorum, during which the store accepts no writes.
     File,
-    /// All others, by the leader of this term.
+    /// In the store: all other alerts, which the leader of this term keeps.
     Store(Option<u64>),
 }
 
 /// The beginning or the end of an alert.
 pub(super) struct Notification {
     pub(super) symptom: Symptom,
-    /// A host name.
+    /// The host name of the server that the alert is from.
     pub(super) server: String,
     pub(super) since: Timestamp,
     pub(super) is_resolved: bool,
@@ -105,7 +105,7 @@ pub(super) struct Notification {
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct SendFailure {
     pub(super) why: String,
-    /// What the receiver has asked for.
+    /// The earliest time for the next attempt, if the receiver has asked for a pause.
     pub(super) not_before: Option<Timestamp>,
 }
 
@@ -121,20 +121,20 @@ pub(super) struct OpenAlert {
     pub(super) symptom: Symptom,
     pub(super) since: Timestamp,
     pub(super) phase: AlertPhase,
-    /// The host name of the node that has opened it. It stays, because the key for receivers is made from it.
+    /// The host name of the node that has opened the alert. It never changes, because the key for receivers is made from it.
     server: String,
-    /// The receivers that may have got it, with the level that they have confirmed.
+    /// The receivers that may have got the alert, with the level that they have confirmed.
     pub(super) sent: BTreeMap<String, Option<Severity>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum AlertPhase {
-    /// Found once.
+    /// The problem was found once, and the alert is not firing yet.
     Pending,
     Firing,
-    /// Not found since then.
+    /// The problem has not been found since this time.
     Recovering(Timestamp),
-    /// Over since then, but a receiver does not know it yet.
+    /// The alert has been over since this time, but a receiver has not been told yet.
     Resolved(Timestamp),
 }
 
@@ -153,7 +153,7 @@ impl Symptom {
         self.alert.split(':').next().unwrap_or_default()
     }
 
-    /// Whether its name consists of these parts, or begins with them.
+    /// Whether the alert's name consists of these parts, or begins with them.
     pub(super) fn is_within(&self, parts: &str) -> bool {
         self.alert
             .strip_prefix(parts)
@@ -167,7 +167,7 @@ impl Symptom {
     fn is_wanted_by(&self, name: &str, receiver: &AlertReceiver) -> bool {
         (receiver.events.is_empty() || receiver.events.iter().any(|rule| rule == self.rule()))
             && (receiver.warnings || self.level == Severity::Error)
-            // Else the alert about a receiver would keep it failing.
+            // A receiver does not get the alert about its own failure, or that alert would keep it failing.
             && self.alert.strip_prefix("notify:") != Some(name)
     }
 }
@@ -206,7 +206,7 @@ impl AlertLedger {
         }
     }
 
-    /// Returns whether the rule can have one more alert. Resolved ones that wait for a receiver take no place, but are limited too.
+    /// Returns whether the rule can have one more alert. Resolved alerts that wait for a receiver take no place, but are limited too.
     fn make_room(&mut self, new: &Symptom) -> bool {
         let of_rule = |alert: &OpenAlert| alert.symptom.rule() == new.rule();
         let is_over = |alert: &OpenAlert| of_rule(alert) && alert.is_resolved();
@@ -274,7 +274,7 @@ impl AlertLedger {
         due
     }
 
-    /// Takes the results of sending what was due.
+    /// Records the results of sending the notifications that were due.
     pub(super) fn record(
         &mut self,
         receiver: &str,
@@ -330,7 +330,7 @@ impl OpenAlert {
         })
     }
 
-    /// Returns whether it is kept.
+    /// Updates the alert's phase from an observation. Returns whether the alert is kept.
     fn update(&mut self, observed: &Observation, resolve_after: Duration, now: Timestamp) -> bool {
         use AlertPhase::{Firing, Pending, Recovering, Resolved};
         let same = observed

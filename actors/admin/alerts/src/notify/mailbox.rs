@@ -22,10 +22,11 @@ use store::{
     view::View,
 };
 
-/// More bytes than the header fields that queueing and delivery add to the text.
+/// An upper bound on the bytes of the header fields that queueing and delivery add to the text.
 const HEADER_SIZE: u64 = 1024;
 
-/// Fails if each recipient is suspended or has no room: the message would count as sent although nobody can read the alert.
+/// Mails an alert to an address of this server. Fails if each recipient is suspended or has no room: the message would count as sent
+/// although nobody can read the alert.
 pub(super) async fn mail(
     context: &AdminContext,
     config: &Config,
@@ -167,13 +168,13 @@ async fn mail_outside(
         return Err(Problem::failed(failures.join("; ")));
     }
 
-    // The recipient that has the alert follows those that have failed.
+    // Remove the recipient that has got the alert, which comes right after those that have failed.
     routes.remove(failures.len());
     if routes.is_empty() {
         return Ok(());
     }
 
-    // An error would make the next round repeat the alert to the recipient that has it.
+    // Only log a failure here: returning an error would make the next round repeat the alert to the recipient that has it.
     let queued = tenancy::notices::mail(context, Resolution::Local(tenant, routes), text, ALERT_SENDER).await;
     if let Err(why) = queued {
         tracing::warn!(target: "angarium::admin", %why, "cannot queue an alert for the other targets of an alias");

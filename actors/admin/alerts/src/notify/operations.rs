@@ -46,7 +46,7 @@ struct AlertRow {
     state: &'static str,
     /// Null if there are no receivers; alerts are not kept then.
     since: Option<Time>,
-    /// The receivers that have taken it.
+    /// The receivers that have taken the alert.
     sent_to: Vec<String>,
 }
 
@@ -82,7 +82,7 @@ impl Operation for AlertList {
             (results.ledgers.clone(), results.last_beat.error())
         };
         if config.notify.is_empty() {
-            // No alerts are kept then.
+            // Without receivers no alerts are kept, so run the checks now.
             let findings = Box::pin(super::run_checks(context, true)).await;
             let mut observed = findings.observation(context, true);
             other_nodes::add_to(&mut observed, context, other_nodes::COMMAND_WAIT).await;
@@ -151,7 +151,7 @@ pub struct AlertRules {}
 #[derive(Serialize, JsonSchema)]
 pub struct AlertRuleList {
     rules: Vec<AlertRuleRow>,
-    /// A rule file.
+    /// The rules as a rule file for Prometheus.
     #[schemars(extend("x-json-only" = true))]
     prometheus: String,
 }

@@ -88,7 +88,7 @@ pub(crate) async fn add_to_report(report: &mut DailyReport, context: &AdminConte
     let own_count = observed.problems.len();
     add_to(&mut observed, context, COMMAND_WAIT).await;
 
-    // With their own kinds, the console would look for their objects on this node.
+    // Report other nodes' problems as the kind `Cluster`. With their own kinds, the console would look for their objects on this node.
     for other in observed.problems.into_iter().skip(own_count) {
         let problem = AttentionKind::Cluster.problem(other.what, &other.why, &other.command);
         report.found.add(problem.error_if(other.level == Severity::Error));

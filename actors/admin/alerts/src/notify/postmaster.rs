@@ -20,9 +20,9 @@ const NAME: &str = "postmaster";
 /// The name of the receiver if a configured receiver is already called [`NAME`].
 const SECOND_NAME: &str = "alerts.postmaster";
 const HOUR: Duration = Duration::from_secs(60 * 60);
-/// Messages in an hour after which warnings and resolutions wait. Problems that come and go must not fill the mailbox.
+/// The number of messages in an hour after which warnings and resolutions wait. Problems that come and go must not fill the mailbox.
 const MAX_PER_HOUR: usize = 10;
-/// Messages in an hour after which errors wait, too.
+/// The number of messages in an hour after which errors wait, too.
 const MAX_WITH_ERRORS: usize = 20;
 
 /// The configuration, with the postmaster as a receiver. If there are other receivers, the postmaster gets only the alerts that those
@@ -46,7 +46,8 @@ pub(super) fn config_with_receiver(context: &AdminContext) -> Arc<Config> {
     config
 }
 
-/// The postmaster is the only receiver of email without an address: the configuration requires one.
+/// Whether a receiver is the postmaster. The postmaster is the only receiver of email without an address: the configuration requires
+/// one.
 pub(super) fn is_postmaster(receiver: &AlertReceiver) -> bool {
     receiver.kind == ReceiverKind::Email && receiver.to.is_none()
 }

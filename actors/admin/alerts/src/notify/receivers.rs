@@ -25,7 +25,7 @@ const PAGERDUTY_URL: &str = "https://events.pagerduty.com/v2/enqueue";
 const JIRA_URL: &str = "https://api.atlassian.com/jsm/ops/integration/v2/alerts";
 /// How long a request may take.
 const REQUEST_TIME: Duration = Duration::from_secs(10);
-/// How long a message may take. Mail servers may delay their greeting.
+/// The timeout for sending an alert by mail. Mail servers may delay their greeting.
 const MAIL_TIME: Duration = Duration::from_secs(45);
 /// The longest wait after a Retry-After.
 pub(super) const MAX_WAIT: Duration = Duration::from_secs(60 * 60);
@@ -40,7 +40,7 @@ impl From<Problem> for SendFailure {
 }
 
 impl Notification {
-    /// The same for each beginning and end of an alert. It needs no escaping in a URL.
+    /// The deduplication key for receivers, which is the same for the beginning and the end of an alert. It needs no escaping in a URL.
     fn key(&self) -> String {
         let hash = blake3::hash(format!("{} {}", self.server, self.symptom.alert).as_bytes());
         format!("angarium-{:.32}", hash.to_hex())
@@ -74,8 +74,8 @@ impl Notification {
         })
     }
 
-    /// Reasons quote other mail servers, whose text must not become a mention or markup. In a code block, Slack also does not
-    /// take the :one: of a name for an emoji.
+    /// The message for Slack. Reasons quote other mail servers, whose text must not become a mention or markup. In a code block, Slack
+    /// also does not take the :one: of a name for an emoji.
     fn slack(&self) -> Value {
         let escaped = |text: String| {
             let text = text.replace('`', "'").replace('&', "&amp;");
@@ -96,9 +96,9 @@ impl Notification {
         })
     }
 
-    /// What follows the URL of the receiver, and the body.
+    /// The request for Jira: the path that follows the receiver's URL, and the body.
     fn jira(&self) -> (String, Value) {
-        /// Characters of the field "message".
+        /// The longest value of Jira's field "message", in characters.
         const MAX_MESSAGE: usize = 130;
         if self.is_resolved {
             let path = format!("/{}/close?identifierType=alias", self.key());
@@ -112,7 +112,7 @@ impl Notification {
         (String::new(), body)
     }
 
-    /// The message after the fields of its sender.
+    /// The alert as a mail, without the header fields that name its sender.
     fn email(&self) -> Vec<u8> {
         let subject = compose::text_field("Subject", &self.title());
         let header = format!("{subject}MIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\n");
@@ -120,7 +120,7 @@ impl Notification {
     }
 }
 
-/// Makes one attempt.
+/// Makes one attempt to send a notification to a receiver.
 pub(super) async fn send(
     context: &AdminContext,
     config: &Config,

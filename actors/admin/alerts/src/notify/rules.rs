@@ -10,25 +10,25 @@ pub(super) struct AlertRule {
     pub(super) kind: AttentionKind,
     pub(super) name: &'static str,
     grouping: Grouping,
-    /// What a caller needs to see its alerts: the same as in `today`.
+    /// The scope that a caller needs to see this rule's alerts, the same as for `today`.
     pub(super) scope: Scope,
-    /// A command that changes nothing. An alert has its own, with the object in place of the word in capitals.
+    /// A read-only command that shows the problem. In an alert, the command has the object in place of the word in capitals.
     pub(super) evidence: &'static str,
     pub(super) about: &'static str,
 }
 
-/// What there is one alert for.
+/// How a rule's problems are grouped into alerts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Grouping {
-    /// Each object, such as a domain, of each tenant. The leader checks.
+    /// One alert for each object, such as a domain, of each tenant. The leader checks.
     Object,
-    /// Each tenant, whatever the object is.
+    /// One alert for each tenant, whatever the object is.
     Tenant,
-    /// Each object that any node has.
+    /// One alert for each object that any node has.
     ObjectOfAnyNode,
-    /// Each object of each node.
+    /// One alert for each object of each node.
     ObjectOfNode,
-    /// Each node, whatever the object is.
+    /// One alert for each node, whatever the object is.
     Node,
 }
 
