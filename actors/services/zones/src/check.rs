@@ -45,13 +45,13 @@ use self::inherited::InheritedPolicy;
 // The serialized names are codes for programs, and must not be reworded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub enum CheckResult {
-    /// It has its effect.
+    /// The record has its effect.
     #[serde(rename = "works")]
     Works,
-    /// That cannot be seen from here.
+    /// The record's effect cannot be observed from this server.
     #[serde(rename = "not checked")]
     NotChecked,
-    /// It does not have its effect.
+    /// The record does not have its effect.
     #[serde(rename = "fails")]
     Fails,
 }
@@ -97,13 +97,13 @@ impl CheckedRecord {
         self.result == CheckResult::Fails && matches!(self.purpose, Purpose::Incoming | Purpose::Dane)
     }
 
-    /// Whether it fails, or DNS has not even answered.
+    /// Whether the record fails its check, or DNS has not even answered.
     #[must_use]
     pub fn is_problem(&self) -> bool {
         self.result == CheckResult::Fails || self.record.state_code == DnsState::NotChecked
     }
 
-    /// Mail works without the records that help to set up mail programs.
+    /// Whether the record matters for the flow of mail. Mail works without the records that help to set up mail programs.
     #[must_use]
     pub fn concerns_mail(&self) -> bool {
         self.purpose != Purpose::MailPrograms
@@ -221,7 +221,7 @@ impl Verdict {
         }
     }
 
-    /// The first of those with the worst result.
+    /// The first of the verdicts that have the worst result.
     fn worst(verdicts: impl IntoIterator<Item = Self>) -> Self {
         let worst = verdicts
             .into_iter()
@@ -240,7 +240,7 @@ impl Verdict {
         combined
     }
 
-    /// What follows from the comparison with DNS alone.
+    /// The verdict that follows from comparing the record with DNS alone, without testing its effect.
     fn of_state(record: &DnsRow) -> Self {
         let state = record.state;
         match (record.state_code, &record.detail) {
@@ -257,10 +257,10 @@ pub struct Checker<'c> {
     context: &'c AdminContext,
     config: &'c Config,
     prober: Result<Prober<'c>, String>,
-    /// Whether it may connect to smart hosts and to `outbound.probe`.
+    /// Whether the checker may connect to smart hosts and to `outbound.probe`.
     pub(crate) tries_routes: bool,
     servers: OnceCell<Vec<incoming::MailServer>>,
-    /// By the name of the route.
+    /// The cached verdict on each outbound route, by the route's name.
     routes: Mutex<HashMap<String, Verdict>>,
     /// The names that get certificates by ACME; `None` on a stopped server.
     ordered_names: OnceCell<Option<BTreeSet<String>>>,
@@ -270,7 +270,7 @@ pub struct Checker<'c> {
 /// The check of one domain.
 struct DomainTest<'t> {
     checker: &'t Checker<'t>,
-    /// With the addresses of the edges as sources.
+    /// The configuration, with the addresses of the edges as the source addresses of outgoing mail.
     config: &'t Config,
     /// The public addresses of the edges, if there are any.
     edges: &'t [IpAddr],
@@ -286,7 +286,7 @@ struct DomainTest<'t> {
 }
 
 impl<'c> Checker<'c> {
-    /// `context` is that of the whole server.
+    /// Creates a checker. `context` must be that of the whole server, not limited to a tenant.
     #[must_use]
     pub fn new(context: &'c AdminContext, config: &'c Config) -> Self {
         Self {
@@ -314,7 +314,7 @@ impl<'c> Checker<'c> {
             let names = HostNames::read(self.context, self.config).await?;
             let config = names.allowing_earlier(&edges::seen_from_outside(self.config, &edges));
 
-            // The records are lines of the domain's zone, and the host name may be in another.
+            // The listed records are lines of the domain's zone, and the host name may be in another zone.
             let mut records = Vec::new();
             let host = &config.server.hostname;
             if is_in_zone(host, &domain.name) {
@@ -442,7 +442,7 @@ pub(crate) fn is_in_zone(name: &DomainName, zone: &DomainName) -> bool {
     name == zone || name.as_str().ends_with(&format!(".{zone}"))
 }
 
-/// RFC 9989 §4.7, RFC 8460 §3
+/// Whether a DMARC or TLS-RPT record has a report address that is not valid. RFC 9989 §4.7, RFC 8460 §3
 fn has_invalid_report_address(record: &str) -> bool {
     let record = record.replace(' ', "").to_ascii_lowercase();
     let mut addresses = record

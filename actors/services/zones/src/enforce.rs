@@ -1,4 +1,4 @@
-//! `domain enforce`, and whether the reports about a domain speak for it.
+//! `domain enforce`, and whether the DMARC and TLS reports about a domain show that enforcing is safe.
 
 use config::MtaStsMode;
 use directory::{discovery, find_domain};
@@ -15,17 +15,17 @@ use store::{
 
 use crate::{CheckResult, CheckedRecord, Checker, check::Purpose};
 
-/// Days in which no failure may have been reported.
+/// For how many days no failure may have been reported before a policy can be enforced.
 const CLEAN_DAYS: u32 = 14;
-/// Days among them about which there must be a report. Receivers send one only for a day with mail.
+/// For how many of the [`CLEAN_DAYS`] there must be a report. Receivers send one only for a day with mail.
 const REPORTED_DAYS: usize = 7;
 
 /// For each policy, what speaks against enforcing it.
 #[non_exhaustive]
 pub struct Readiness {
-    /// With `Ok`, the mode can be `enforce`.
+    /// `Ok` if the MTA-STS mode can be set to `enforce`, or else the reason against it.
     pub mta_sts: Result<(), String>,
-    /// With `Ok`, the policy can be `reject`.
+    /// `Ok` if the DMARC policy can be set to `reject`, or else the reason against it.
     pub dmarc: Result<(), String>,
 }
 

@@ -46,8 +46,8 @@ impl Operation for DomainDns {
     }
 }
 
-/// Whoever has an edge gets the challenges of ACME for the host name. The record is a comment, because it also stops other
-/// certificates for that name which the operator may need.
+/// Suggests a CAA record, because whoever controls an edge could answer the ACME challenges for the host name. The record is printed as
+/// a comment, because it also stops other certificates for that name which the operator may need.
 async fn offer_caa(
     server: &AdminContext,
     config: &Config,

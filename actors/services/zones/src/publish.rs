@@ -1,7 +1,7 @@
 //! Publishes records at DNS providers: first a plan is made, which changes nothing, and then it is carried out.
 //!
 //! Unless the operator asks, no MX is moved and no foreign record is deleted. A record is stored as our own before it is added, and
-//! forgotten after it is deleted, so the next plan completes one that a kill has interrupted.
+//! forgotten after it is deleted, so the next plan completes a change that a crash has interrupted.
 //!
 //! `domain` and `hosts` make plans, if the `conditions` hold, by the `rules` for what is there already. `rotation` replaces DKIM keys.
 //! `location` notices a move to another machine, and `renaming` orders the records of a new host name. `old_policy` warns
@@ -36,18 +36,18 @@ use tokio::sync::Mutex;
 /// The key of the publication with the addresses and TLSA records of the server, which all domains share.
 pub(crate) const HOSTS: &str = ".";
 
-/// Locked from reading a publication until it is saved. Clones share it.
+/// The lock that is held from reading a publication until it is saved. Clones share the same lock.
 #[derive(Clone, Default)]
 pub struct Publishing(pub(crate) Arc<Mutex<()>>);
 
 /// How far a plan may go.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mandate {
-    /// Nobody is watching: where mail goes stays as it is.
+    /// An unattended run, which must not change where the domain's mail goes.
     Maintain,
-    /// It may add the first MX record, and the addresses of the host.
+    /// The plan may add the first MX record, and the addresses of the host.
     Publish,
-    /// It may also replace the records that lead to another mail server.
+    /// The plan may also replace the records that lead to another mail server.
     MoveMail,
 }
 
@@ -57,7 +57,7 @@ pub(crate) struct Planner<'p> {
     config: &'p Config,
     providers: DnsProviders<'p>,
     mandate: Mandate,
-    /// Those that the operator has named for this host.
+    /// The IP addresses that the operator has named for this host.
     addresses: &'p [IpAddr],
 }
 
@@ -101,7 +101,8 @@ pub(crate) async fn save(
     context.save(PUBLICATIONS, SYSTEM_TENANT, key, publication).await
 }
 
-/// The published domains whose records are not kept right, each with the reason. A failure of the hosts counts for the first.
+/// The published domains whose records are not kept right, each with the reason. A failure of the server's own address records is
+/// reported under the first domain.
 pub async fn failures(context: &AdminContext) -> Result<Vec<(String, String)>, Problem> {
     let config = context.config();
     let mut publications = all(context).await?;

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::publish::{self, HOSTS, Mandate, Planner, Publishing, plan::ZoneChanges, rotation};
 
-/// How often the store is read for new keys and policies. Each hundred domains add as much.
+/// How often the store is read for new keys and policies. The interval grows by this much for each hundred domains.
 const TICK: Duration = Duration::from_secs(2);
 /// The pause after a first failure. The pause doubles with each further failure, up to the interval of the provider.
 const RETRY: Duration = Duration::from_secs(10 * 60);
@@ -24,24 +24,24 @@ const RETRY: Duration = Duration::from_secs(10 * 60);
 /// The timer message: start the next comparison with DNS, unless one is still running.
 pub struct Tick;
 
-/// The actor.
+/// The actor that keeps the DNS records of published domains up to date.
 pub struct DnsPublisher;
 
-/// Its state.
+/// The state of the DNS publisher.
 pub struct State {
     context: AdminContext,
-    /// None while there are no providers.
+    /// The timer for the next round. `None` while no DNS providers are configured.
     timer: Option<Timer>,
     /// The latest round, which returns the schedule for the next.
     round: Tasks<Schedule>,
     has_new_settings: bool,
 }
 
-/// By the key of a publication.
+/// The last comparison with DNS for each publication, by the publication's key.
 type Schedule = HashMap<String, Comparison>;
 
 struct Comparison {
-    /// The keys and policies with which it was made.
+    /// The keys and policies with which the comparison was made.
     inputs: Vec<String>,
     next: Instant,
     /// How many comparisons in a row have failed.
@@ -178,7 +178,8 @@ fn is_throttled(schedule: &Schedule, section: &str) -> bool {
     throttled.any(|(other, until)| other == section && Instant::now() < *until)
 }
 
-/// Such a domain has its turn when the shard is back, and must not hold up the domains after it.
+/// Whether a domain is in a shard that is down. Such a domain has its turn when the shard is back, and must not hold up the domains
+/// after it.
 fn is_in_unavailable_shard(context: &AdminContext, key: &str) -> bool {
     let Ok(directory) = context.service::<Directory>() else {
         return false;
@@ -195,7 +196,8 @@ enum Subject {
 }
 
 impl Subject {
-    /// `None` if the domain was released or deleted. Whoever adds it again does not inherit the operator's consent.
+    /// Reads what a publication is about. `None` if the domain was released or deleted. Whoever adds it again does not inherit the
+    /// operator's consent.
     async fn read(context: &AdminContext, key: &str) -> Result<Option<Self>, Problem> {
         if key == HOSTS {
             return Ok(Some(Self::Hosts));
@@ -213,7 +215,7 @@ impl Subject {
         })
     }
 
-    /// What its records depend on, besides the settings.
+    /// The values that the publication's records depend on, besides the settings.
     async fn inputs(&self, context: &AdminContext, config: &Config) -> Result<Vec<String>, Problem> {
         let mut inputs = Vec::new();
         match self {

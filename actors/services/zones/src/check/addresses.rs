@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use super::{Checker, Verdict};
 
-/// Addresses of a smart host that are evaluated.
+/// The most addresses of a smart host that are evaluated.
 pub(super) const MAX_ADDRESSES: usize = 8;
 const CONNECT_TIME: Duration = Duration::from_secs(5);
 
@@ -61,7 +61,8 @@ fn source_for(to: SocketAddr) -> io::Result<IpAddr> {
 }
 
 impl Checker<'_> {
-    /// Connects to a mail server that others must reach. Behind an edge, port 25 is usually blocked, so it goes through that.
+    /// Connects to a mail server that others must reach. Behind an edge, port 25 is usually blocked, so the connection goes through the
+    /// edge.
     pub(super) async fn connect_to_mail_server(&self, host: &str, to: SocketAddr) -> Result<Socket, Verdict> {
         let addresses = edge::public_addresses(self.context).await;
         let addresses = addresses.map_err(Verdict::not_checked)?;
@@ -154,7 +155,7 @@ pub(super) fn judge_silence(host: &str, to: SocketAddr, error: &io::Error) -> Ve
     }
 }
 
-/// The result for a name that answers, but only on a way that the connections of others do not take.
+/// The result for a name that answers, but only over a network path that the connections of others do not take.
 pub(super) fn unproven(observed: &str, to: SocketAddr) -> Verdict {
     Verdict::not_checked(format!(
         "{observed}, which does not show that the firewall lets others in: {}",

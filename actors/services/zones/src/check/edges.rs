@@ -1,4 +1,5 @@
-//! What is different behind edges: the world sees their addresses, and port 25 is reached only through them.
+//! What the checks do differently when the server is behind edges (public relay nodes): the world sees their addresses, and port 25 is
+//! reached only through them.
 
 use std::{borrow::Cow, net::IpAddr};
 

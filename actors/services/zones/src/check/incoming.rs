@@ -12,14 +12,14 @@ use net::{DnsError, Resolver, ServerName, TlsFailure, TlsPolicy, TlsRequirement,
 
 use super::{CheckResult, Checker, DomainTest, Verdict, addresses::unproven, edges::wrong_address};
 
-/// RFC 7672 §2.2.3
+/// The port for which the TLSA records of SMTP are published. RFC 7672 §2.2.3
 const SMTP_PORT: u16 = 25;
 
-/// What a mail server in the configuration has shown.
+/// What a connection to one of the configured mail servers has revealed.
 pub(super) struct MailServer {
     pub(super) host: DomainName,
     pub(super) answers: Verdict,
-    /// Whether MTA-STS accepts its certificate.
+    /// Whether MTA-STS accepts the mail server's certificate.
     pub(super) certificate: Verdict,
     dane: Verdict,
 }
@@ -57,7 +57,7 @@ impl Checker<'_> {
                 continue;
             }
 
-            // A stopped server knows no certificates. What is published is still tested.
+            // A stopped server knows no certificates. The published TLSA records are still tested.
             let mut wanted = acme::tlsa_records(self.context, host.as_str())
                 .await
                 .unwrap_or_default();
@@ -76,7 +76,8 @@ impl Checker<'_> {
         rows
     }
 
-    /// Whether the mail server at an address has a key of ours. A stopped server has none.
+    /// Whether the mail server at an address has a key of ours. Always false while this server is stopped, because its keys are unknown
+    /// then.
     pub(crate) async fn is_this_server(&self, address: IpAddr) -> bool {
         let keys = acme::served_keys(self.context).await.unwrap_or_default();
         !keys.is_empty() && self.shows_key(&self.config.server.hostname, address, &keys).await == Some(true)
@@ -122,7 +123,7 @@ impl Checker<'_> {
     }
 
     pub(crate) async fn is_signed(&self, dns: &Resolver, host: &DomainName) -> bool {
-        // The resolver is not asked for a name that is not there yet.
+        // Do not ask the validating resolver for a name that does not exist yet, because it would cache the absence.
         let exists = dns
             .addresses(host.as_str())
             .await
@@ -164,7 +165,7 @@ impl DomainTest<'_> {
             return Verdict::fails(format!("{error}: sign the zone again, or correct its DS record"));
         }
 
-        // Those of `web.mta_sts_mx` have no row of their own.
+        // The mail servers in `web.mta_sts_mx` have no row of their own, so the result for this MX record includes them.
         let own = self.config.hostnames();
         let servers = self.mail_servers().await.into_iter();
         let meant = servers.filter(|server| {
@@ -244,7 +245,8 @@ impl DomainTest<'_> {
             let mut results = answers.iter().map(|verdict| verdict.result);
             answering.retain(|_| results.next() == Some(CheckResult::Works));
 
-            // Many routers do not lead the public address back inside. The certificate is the same at the listener.
+            // Many routers have no hairpin NAT, so this machine cannot reach its own public address. The local listener shows the same
+            // certificate.
             if answers
                 .iter()
                 .any(|verdict| verdict.result == CheckResult::NotChecked)
@@ -269,8 +271,8 @@ impl DomainTest<'_> {
         server
     }
 
-    /// The server that answers at the host name may be the previous mail server. If this server answers, the connection has not
-    /// come from outside.
+    /// Finds out whether it is this server that answers at the host name. The server that answers at the host name may be the previous
+    /// mail server. If this server answers, the connection has not come from outside.
     async fn identify(&self, host: &DomainName, to: SocketAddr, is_behind_edge: bool) -> Verdict {
         // A stopped server has no keys, and cannot be the server that answers.
         let keys = match acme::served_keys(self.checker.context).await {
@@ -393,7 +395,8 @@ impl DomainTest<'_> {
         None
     }
 
-    /// On Linux, a connection to the unspecified address goes to loopback.
+    /// The address at which this machine reaches its own SMTP listener. On Linux, a connection to the unspecified address goes to
+    /// loopback.
     fn own_listener(&self) -> Option<SocketAddr> {
         let listeners = self
             .config

@@ -1,4 +1,4 @@
-//! Tries the ways on which the mail of a domain leaves: its smart hosts, or port 25.
+//! Tries the routes by which the mail of a domain leaves: its smart hosts, or port 25.
 
 use config::{Config, RouteConfig, RouteKind};
 use directory::dns::{DnsRow, DnsState};
@@ -10,11 +10,11 @@ use store::record::reason::{Reason, ReasonKind};
 
 use super::{DomainTest, Verdict};
 
-/// A route with its name. Without one, mail goes to the recipient's MX.
+/// A route with its name. Without a route, mail goes to the recipient's MX.
 pub(crate) type Way<'c> = (&'c str, Option<&'c RouteConfig>);
 
 impl DomainTest<'_> {
-    /// The first address of the host name, or else the one that it should have.
+    /// The row for the address record: the first address of the host name, or else the one that it should have.
     pub(super) async fn address_record(&self) -> DnsRow {
         let host = self.config.server.hostname.as_str();
         let (address, state) = match self.dns.addresses(host).await {
@@ -126,7 +126,8 @@ fn refused(probe: &DomainName, reason: &Reason) -> Verdict {
     ))
 }
 
-/// The usual way first. Routes to single domains are left out: they often lead to an internal server.
+/// The routes by which a domain's mail leaves, the usual one first. Routes to single domains are left out: they often lead to an
+/// internal server.
 pub(crate) fn ways<'c>(config: &'c Config, domain: &DomainName, tenant: &str) -> Vec<Way<'c>> {
     let routes = &config.routes;
     let names = [

@@ -21,7 +21,7 @@ use super::{CheckResult, DomainTest, Verdict, addresses::MAX_ADDRESSES};
 const STRANGER: IpAddr = IpAddr::V4(Ipv4Addr::new(240, 0, 0, 1));
 
 impl DomainTest<'_> {
-    /// A record that allows this server in other words counts as published.
+    /// Checks the SPF record. A record that allows this server with other terms than the suggested ones counts as published.
     pub(super) async fn spf(&self, record: &mut DnsRow) -> Verdict {
         let name = record.name.as_str();
         let mut published = match self.dns.txt(name, false).await {
@@ -95,7 +95,7 @@ impl DomainTest<'_> {
             addresses = net::default_sources();
         }
 
-        // Receivers see the address of the gateway then, which the name should have.
+        // If this machine has no public address of its own, receivers see the address of its gateway, which the host name should have.
         let is_hidden = addresses.is_empty()
             || addresses
                 .iter()
@@ -144,7 +144,8 @@ impl DomainTest<'_> {
         Verdict::works(format!("the record allows {shown}, from which mail leaves"))
     }
 
-    /// Large providers send from other addresses than those at which they take mail.
+    /// Checks SPF for mail that leaves through a smart host. Large providers send from other addresses than those at which they accept
+    /// mail.
     async fn spf_of_smart_host(&self, name: &str, text: &str, route: &RouteConfig) -> Verdict {
         let host = route.host.as_ref().map(|host| host.as_str()).unwrap_or_default();
         let addresses = match self.dns.configured_host(host).await {
@@ -211,7 +212,7 @@ impl DomainTest<'_> {
         }))
     }
 
-    /// By DKIM alone, as after a forwarder.
+    /// Checks that the domain's mail passes DMARC by DKIM alone, as it must after being forwarded.
     pub(super) async fn dmarc(&self) -> Verdict {
         let results = match self.receive_signed(&self.domain.dkim_keys).await {
             Ok(results) => results,

@@ -48,7 +48,8 @@ impl DomainTest<'_> {
         Verdict::combined(verdicts)
     }
 
-    /// Connects only to the addresses of the web host, which the name was seen to have: a tenant's DNS chooses no target.
+    /// Connects only to the addresses of the web host, which the name was seen to have: a tenant must not be able to choose the target
+    /// of a connection through its DNS.
     async fn visit_each_address(&self, name: &str) -> Result<Vec<Visit>, Verdict> {
         let (host, _) = discovery::web_host(self.config).unwrap_or_default();
         let visits = self

@@ -9,7 +9,8 @@ use super::{Mandate, Planner, hosts::owns_address};
 use crate::Checker;
 
 impl Planner<'_> {
-    /// A copy of the store on another server, as in a trial of a restore, must not take the mail.
+    /// Refuses an unattended run under host names that the operator has not published the domain for. A copy of the store on another
+    /// server, as in a trial of a restore, must not take the mail.
     pub(super) fn require_consent(&self, publication: &mut Publication) -> Result<(), Problem> {
         let hostnames = Vec::from_iter(self.config.hostnames().into_iter().map(ToString::to_string));
         if self.mandate == Mandate::Maintain && publication.hostnames != hostnames {
@@ -50,7 +51,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Any record at or below a name ends what a wildcard has given it. RFC 4592 §2.2.2
+    /// Refuses to add a record that would hide records which a name inherits from a wildcard: any record at or below a name stops the
+    /// wildcard from applying to it. RFC 4592 §2.2.2
     pub(super) async fn refuse_inherited_records(
         &mut self,
         domain: &DomainName,

@@ -120,7 +120,8 @@ impl Planner<'_> {
             }
         }
 
-        // Once the MX records are gone, a plan after a kill would not know which servers SPF must keep.
+        // Change the SPF record before the MX records. Once those are gone, a plan after a crash would not know which servers SPF must
+        // keep.
         if !situation.replaced_hosts.is_empty() {
             plan.change_first(name, "TXT");
         }
@@ -134,7 +135,7 @@ impl Planner<'_> {
             if spf::is_added_address(record) {
                 return None;
             }
-            // These are only replaced.
+            // MX and DMARC records never expire. They are only ever replaced.
             if record.kind == "MX" || record.name.starts_with("_dmarc.") {
                 return None;
             }
@@ -156,7 +157,7 @@ impl Planner<'_> {
             .collect()
     }
 
-    /// Returns whether another server has the mail of the domain.
+    /// Plans the MX records. Returns whether another server has the mail of the domain.
     async fn plan_mx(
         &mut self,
         plan: &mut Plan,
@@ -226,7 +227,8 @@ impl Planner<'_> {
                 set.wanted = set.own.clone();
                 Decision::Set(set.found.clone())
             }
-            // Two records are what a kill or an old version has left of a change, and are merged in any case.
+            // Two SPF records are left over from a change by an old version or one that a crash has interrupted, and are merged in any
+            // case.
             Purpose::Spf
                 if situation.is_mail_elsewhere
                     && self.mandate == Mandate::Maintain
@@ -241,10 +243,12 @@ impl Planner<'_> {
             Purpose::MtaSts if set.found.iter().any(|value| set.own.contains(value)) => {
                 rules::service(&set, self.mandate)
             }
-            // The line about MX tells the operator.
+            // While another server has the mail, leave the other records alone. The plan's remark about the MX records explains that to
+            // the operator.
             _ if situation.is_mail_elsewhere => Decision::Set(set.found.clone()),
             Purpose::TlsReports => rules::policy(&set),
-            // Each node would name itself, and the records would follow every election.
+            // Keep a record that names another node of the cluster. Otherwise each leader would name itself, and the records would
+            // follow every election.
             _ if self.names_other_node(&set) => {
                 set.wanted = set.found.clone();
                 Decision::Set(set.found.clone())
@@ -277,7 +281,7 @@ impl Planner<'_> {
         set: &mut RecordSet,
         situation: &Situation<'_>,
     ) -> Result<Decision, Problem> {
-        // A first record ends with -all, and would refuse the senders that it does not know.
+        // A domain's first SPF record ends with -all, so it would make mail from any senders that it does not list fail.
         let mut obstacle = None;
         if set.name == situation.domain.as_str() {
             for (name, route) in ways(self.config, situation.domain, &situation.tenant) {
@@ -392,7 +396,7 @@ impl Planner<'_> {
     }
 }
 
-/// A subdomain without a record has the policy of its parent, which a lenient record would override.
+/// Decides about the DMARC record. A subdomain without a record has the policy of its parent, which a lenient record would override.
 async fn decide_dmarc(
     plan: &mut Plan,
     set: &RecordSet,

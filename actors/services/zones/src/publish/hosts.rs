@@ -62,7 +62,7 @@ impl Planner<'_> {
                 self.plan_earlier_names(&mut plan, &earlier, &addresses).await?;
             }
 
-            // A stopped server does not know which certificates it will use.
+            // Plan TLSA records only while the server runs, because a stopped server does not know which certificates it will use.
             if is_running && self.providers.takes_tlsa(host.as_str()) {
                 let name = format!("_25._tcp.{host}");
                 self.plan_tlsa(&mut plan, host, &name, &dns).await?;
@@ -217,7 +217,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Those of this machine. Behind NAT they are unknown.
+    /// The public addresses of this machine. Behind NAT they are unknown.
     pub(super) fn public_addresses(&self) -> Vec<IpAddr> {
         let mut addresses = net::default_sources();
         if addresses
@@ -262,7 +262,7 @@ impl Planner<'_> {
             return self.enter(plan, set, Decision::Keep(reason)).await;
         }
 
-        // Senders accept a key that matches any record, so a further one does no harm.
+        // Senders accept a key that matches any TLSA record, so an additional record does no harm.
         let mut values = set.found.clone();
         values.extend(
             set.wanted
@@ -273,7 +273,8 @@ impl Planner<'_> {
         self.enter(plan, set, Decision::Set(values)).await
     }
 
-    /// After the first TLSA record, senders refuse each server of that name that has another key.
+    /// Why the first TLSA record must not be published yet, if anything speaks against it. After the first TLSA record, senders refuse
+    /// each server of that name that has another key.
     async fn obstacle_to_dane(
         &mut self,
         plan: &Plan,
@@ -290,7 +291,7 @@ impl Planner<'_> {
         }
 
         for address in dns.addresses(host.as_str()).await?.records {
-            // Behind NAT it may not be reachable from here. Then the operator's word counts.
+            // Behind NAT an address may not be reachable from this machine. Then the operator's word that it is ours counts.
             let is_own = plan
                 .publication
                 .own

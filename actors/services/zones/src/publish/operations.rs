@@ -167,7 +167,7 @@ fn require_provider(config: &Config, name: &DomainName) -> Result<(), Problem> {
     Ok(())
 }
 
-/// On a stopped server, nothing else publishes.
+/// Takes the lock for publishing. `None` on a stopped server, where nothing else publishes.
 async fn lock(context: &AdminContext) -> Option<OwnedMutexGuard<()>> {
     let publishing = context.service::<Publishing>().ok()?.clone();
     Some(publishing.0.lock_owned().await)

@@ -10,7 +10,8 @@ use store::record::zone::{OwnRecord, Publication};
 
 use super::{Planner, save};
 
-/// Records of one domain. Its administrator can add keys, and must not fill the operator's zone with them.
+/// The most records that this server publishes for one domain. The domain's administrator can add DKIM keys, and must not fill the
+/// operator's zone with them.
 const MAX_OWN_RECORDS: usize = 100;
 
 /// The records with one name and type that serve one purpose.
@@ -18,9 +19,9 @@ pub(super) struct RecordSet {
     pub(super) name: String,
     pub(super) kind: &'static str,
     pub(super) wanted: Vec<String>,
-    /// What the provider has.
+    /// The values that the DNS provider has now.
     pub(super) found: Vec<String>,
-    /// What this server has published, now or earlier.
+    /// The values that this server has published, now or earlier.
     pub(super) own: Vec<String>,
 }
 
@@ -36,7 +37,7 @@ impl RecordSet {
 pub(super) enum Decision {
     /// The set is to have exactly these values.
     Set(Vec<String>),
-    /// It stays different from what is wanted, for this reason.
+    /// The record set stays different from what is wanted, for this reason.
     Keep(String),
 }
 
@@ -96,7 +97,7 @@ impl ZoneChanges {
 
 pub(crate) struct Plan {
     key: String,
-    /// Its own records include those that are to be added or deleted.
+    /// The publication after this plan. Its own records include those that are to be added or deleted.
     pub(crate) publication: Publication,
     changes: Vec<Change>,
     kept: Vec<String>,
@@ -387,7 +388,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// An addition that the provider refuses does not stop the other changes. Any other failure does.
+    /// Makes the changes of a plan at the DNS provider. An addition that the provider refuses does not stop the other changes. Any
+    /// other failure does.
     pub(crate) async fn carry_out(
         &mut self,
         mut plan: Plan,

@@ -1,6 +1,6 @@
 //! Replaces DKIM keys: a successor is made, published, seen at each name server for `dkim.delay`, and only then signs.
 //!
-//! Each step follows from the stored keys, so a kill between two steps only delays the next.
+//! Each step follows from the stored keys, so a crash between two steps only delays the next.
 
 use std::mem;
 
@@ -55,7 +55,7 @@ pub(crate) async fn advance(
         }
 
         let selector = successor.selector.to_string();
-        // A sighting in the future was dated by a clock that was ahead, so the delay begins anew.
+        // A time in the future at which the record was first seen was dated by a clock that was ahead, so the delay begins anew.
         let since = seen_before
             .get(&selector)
             .map_or(latest, |seen| latest.min(*seen));
@@ -69,7 +69,7 @@ pub(crate) async fn advance(
     save(context, name.as_str(), Some(&publication)).await
 }
 
-/// The signing key goes last, so that no key between it and its successor ever signs.
+/// Retires the keys that a successor replaces. The signing key goes last, so that no key between it and its successor ever signs.
 async fn retire(
     context: &AdminContext,
     tenant: TenantId,

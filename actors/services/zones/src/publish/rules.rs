@@ -1,4 +1,4 @@
-//! What becomes of the records that a zone has already.
+//! The rules for what becomes of the records that a zone already has when this server publishes its own.
 
 use directory::dns::with_reject;
 
@@ -21,7 +21,7 @@ fn has_our_mx(set: &RecordSet) -> bool {
     })
 }
 
-/// `allies` are the operator's other mail servers. They and all preferences stay.
+/// Decides about the MX records. `allies` are the operator's other mail servers. Their records stay, and so do all preference values.
 pub(super) fn mx(set: &RecordSet, allies: &[&str], mandate: Mandate) -> Decision {
     let mut values = set.found.clone();
     values.retain(|mx| allies.contains(&host(mx)) || set.wanted.iter().any(|ours| host(ours) == host(mx)));
@@ -31,7 +31,8 @@ pub(super) fn mx(set: &RecordSet, allies: &[&str], mandate: Mandate) -> Decision
             .found
             .iter()
             .find(|mx| !values.contains(mx) && !set.own.contains(mx));
-        // An ally alone is a gateway, which our record would bypass.
+        // If the only MX records are those of the operator's other mail servers, these are gateways, which an MX record for this server
+        // would bypass.
         let gateway = set.found.first().filter(|_| !has_our_mx(set));
         if let Some(other) = stranger.or(gateway) {
             return Decision::Keep(format!(
@@ -48,7 +49,7 @@ pub(super) fn mx(set: &RecordSet, allies: &[&str], mandate: Mandate) -> Decision
     Decision::Set(values)
 }
 
-/// For records that lead to the mail server, and so move with the mail.
+/// Decides about records that lead to the mail server, and so move with the mail.
 pub(super) fn service(set: &RecordSet, mandate: Mandate) -> Decision {
     match set.foreign() {
         Some(other) if mandate != Mandate::MoveMail => Decision::Keep(format!(
@@ -58,7 +59,7 @@ pub(super) fn service(set: &RecordSet, mandate: Mandate) -> Decision {
     }
 }
 
-/// A selector belongs to whoever had it first, and a key that was revoked by hand stays so.
+/// Decides about a DKIM record. A selector belongs to whoever had it first, and a key that was revoked by hand stays so.
 pub(super) fn dkim(set: &RecordSet) -> Decision {
     if set.foreign().is_none() {
         return Decision::Set(set.wanted.clone());
@@ -79,8 +80,8 @@ pub(super) fn dkim(set: &RecordSet) -> Decision {
     Decision::Keep("the selector has another key, or was revoked".to_owned())
 }
 
-/// A foreign policy stays. Version 1.1.0 has left our policy beside the foreign policy at some providers. Two policies make each
-/// other invalid, so our policy is deleted.
+/// Decides about a policy record, of which a name may have only one. A policy that somebody else has published stays. Version 1.1.0 has
+/// left our policy beside the foreign policy at some providers. Two policies make each other invalid, so our policy is deleted.
 pub(super) fn policy(set: &RecordSet) -> Decision {
     match set.foreign() {
         None => Decision::Set(set.wanted.clone()),
@@ -91,9 +92,10 @@ pub(super) fn policy(set: &RecordSet) -> Decision {
     }
 }
 
-/// A foreign policy is strict as long as ours is. `replaced` remembers it for the way back.
+/// Decides about the DMARC record. A policy that somebody else has published is set to `reject` for as long as ours is `reject`.
+/// `replaced` remembers the original record, so that it can be put back.
 pub(super) fn dmarc(set: &RecordSet, replaced: &mut Option<String>) -> Decision {
-    // It was put back, or the operator has written another.
+    // Forget the replaced record if it was put back, or if the operator has written another.
     replaced.take_if(|old| !set.found.contains(&with_reject(old)));
 
     if set.wanted.concat().contains("p=reject") {
@@ -118,7 +120,8 @@ pub(super) fn dmarc(set: &RecordSet, replaced: &mut Option<String>) -> Decision 
     }
 }
 
-/// An interrupted change has left the old record and the new one, which have now become equal.
+/// Checks that only one record remains. Equal values count as one: an interrupted change may have left the old record and the new one,
+/// which have now become equal.
 pub(super) fn only_one(mut values: Vec<String>) -> Decision {
     values.dedup();
     if values.len() > 1 {

@@ -77,7 +77,8 @@ impl<D: Dns> Merger<'_, D> {
             return Ok(plan.leave_broken(set, set.found.clone(), reason, self.has_mail));
         }
 
-        // The first attempt that harms nobody is taken. Each attempt costs fewer lookups than the one before.
+        // Take the first form of the merged record that keeps every domain within SPF's lookup limits. Each form costs fewer lookups
+        // than the one before.
         let old_servers = self.old_servers(&record).await;
         let stand_ins = self.senders_by_address(&record, &missing).await?;
         let by_address = with_senders(&record, &Vec::from_iter(stand_ins.iter().map(String::as_str)));
@@ -307,7 +308,7 @@ fn published_record(found: &[String], ours: &str, senders: &[&str]) -> Decision 
         records.retain(|record| *record != ours);
     }
 
-    // A kill during a replacement has left the old record beside the merged one.
+    // A crash during a replacement has left the old record beside the merged one.
     let all = records.clone();
     records.retain(|old| !all.iter().any(|new| terms::only_adds_senders(old, new, senders)));
     only_one(records)

@@ -22,7 +22,7 @@ pub(in crate::publish) fn is_added_address(record: &OwnRecord) -> bool {
 impl<D> Merger<'_, D> {
     /// The published SPF records, without the added addresses that this server no longer has.
     ///
-    /// A term is forgotten only after the provider has shown that the term is gone, so a failed change or a kill loses nothing.
+    /// A term is forgotten only after the provider has shown that the term is gone, so a failed change or a crash loses nothing.
     pub(super) fn without_former_addresses(
         &self,
         plan: &mut Plan,
@@ -56,7 +56,7 @@ impl<D> Merger<'_, D> {
             for record in &mut records {
                 *record = terms::without_term(record, &term);
             }
-            // A kill during the replacement may have left two records that differ only in the term.
+            // A crash during the replacement may have left two records that differ only in the term.
             records.dedup();
         }
         records

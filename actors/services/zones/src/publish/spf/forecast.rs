@@ -14,7 +14,7 @@ use store::record::zone::Publication;
 use super::terms;
 use crate::publish::hosts::own_addresses;
 
-/// A sender whose evaluation needs more lookups gets an error. RFC 7208 §4.6.4
+/// SPF's limit on DNS lookups. A sender whose evaluation needs more gets an error. RFC 7208 §4.6.4
 pub(super) const MAX_LOOKUPS: usize = 10;
 /// The limit for lookups that find nothing. For a sender with IPv6, each host without an AAAA record is such a lookup.
 pub(super) const MAX_VOID_LOOKUPS: usize = 2;
@@ -112,7 +112,7 @@ impl<D: Dns> Forecast<'_, D> {
     }
 
     async fn is_harmed(&self, after: &Self, domain: &str) -> bool {
-        // An error for strangers that the new MX records alone cause costs no mail, and must not stop the move.
+        // An error for unlisted senders that the new MX records alone cause costs no mail, and must not stop the move.
         let with_old_record = Forecast {
             record: self.record,
             ..*after
@@ -127,7 +127,7 @@ impl<D: Dns> Forecast<'_, D> {
                 return true;
             }
 
-            // Strangers get an error in any case, but the senders of the terms before that error may pass now.
+            // Unlisted senders get an error in any case, but the senders of the terms before that error may pass now.
             for sender in self.trace(domain, stranger).await.senders {
                 if sender.is_ipv4() == stranger.is_ipv4()
                     && self.result(domain, sender).await == AuthResult::Pass
@@ -196,7 +196,7 @@ impl Dns for LoneRecord<'_> {
     }
 }
 
-/// One syntax error makes the whole record invalid. RFC 7208 §4.6
+/// Whether an SPF record has valid syntax. One syntax error makes the whole record invalid. RFC 7208 §4.6
 pub(super) async fn is_well_formed(name: &str, text: &str, now: Timestamp) -> bool {
     let result = evaluate(&LoneRecord { name, text }, name, Ipv4Addr::BROADCAST.into(), now).await;
     !matches!(result, AuthResult::PermError | AuthResult::None)

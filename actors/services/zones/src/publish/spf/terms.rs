@@ -5,7 +5,7 @@ use std::net::IpAddr;
 /// A mail server whose MX record is deleted, and that must stay a sender.
 pub(super) struct OldServer {
     pub(super) host: String,
-    /// Empty if the lookup has failed.
+    /// The server's IP addresses. Empty if the lookup has failed.
     pub(super) addresses: Vec<IpAddr>,
 }
 
@@ -41,7 +41,7 @@ pub(super) fn address_term(address: IpAddr, prefix_lengths: &str) -> String {
     }
 }
 
-/// The version and the terms before `all`. Receivers never reach the others.
+/// The version and the terms before `all`. Receivers never reach the terms after it.
 fn effective(record: &str) -> impl Iterator<Item = &str> {
     record
         .split_whitespace()
