@@ -8,7 +8,7 @@ use runtime::admin::{AdminContext, Call};
 /// do not belong in the audit log.
 ///
 /// # Errors
-/// When there is no such account, or the entry cannot be written. The mail must not be used then.
+/// Fails when there is no such account, or the entry cannot be written. The mail must not be used then.
 pub async fn audit_mail_access(
     context: &AdminContext,
     call: &Call,

@@ -120,7 +120,7 @@ pub fn origin(context: &AdminContext) -> Option<String> {
 /// The credential of a caller, who is about to make a link or other means of access to an account.
 ///
 /// # Errors
-/// When the caller's token or session has just ended.
+/// Fails when the caller's token or session has just ended.
 pub async fn maker(context: &AdminContext, call: &Call) -> Result<CredentialRef, Problem> {
     let credential = current_snapshot(context)
         .await?
@@ -131,7 +131,7 @@ pub async fn maker(context: &AdminContext, call: &Call) -> Result<CredentialRef,
 /// Commits the change of a profile with a new invitation, and records who has made it.
 ///
 /// # Errors
-/// When the store cannot be written, or the link could not work before all nodes are upgraded.
+/// Fails when the store cannot be written, or the link could not work before all nodes are upgraded.
 pub async fn commit_invitation(
     context: &AdminContext,
     mut set: SetProfile,
@@ -183,7 +183,7 @@ pub(crate) async fn end_if_maker_is_unknown(
 /// Whether the maker of an invitation could still set the password of its account.
 ///
 /// # Errors
-/// When the store cannot be read, or the maker's tenant is not loaded.
+/// Fails when the store cannot be read, or the maker's tenant is not loaded.
 async fn is_backed_by_maker(
     context: &AdminContext,
     account: &FoundAccount,
@@ -230,7 +230,7 @@ pub fn invite(
 /// maker has lost the power over the account.
 ///
 /// # Errors
-/// When the password is too weak, which leaves the invitation valid, or the store cannot be written.
+/// Fails when the password is too weak, which leaves the invitation valid, or the store cannot be written.
 pub async fn accept(
     context: &AdminContext,
     code: &CredentialSecret,

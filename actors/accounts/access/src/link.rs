@@ -82,7 +82,7 @@ pub fn origin(context: &AdminContext) -> Option<String> {
 /// Creates a link for the user of this name.
 ///
 /// # Errors
-/// When the store cannot be written.
+/// Fails when the store cannot be written.
 pub async fn create(context: AdminContext, origin: String, name: String) -> Result<LoginLink, Problem> {
     let (code, created) = (CredentialSecret::generate(""), context.clock.timestamp());
     let record = StoredCredential {

@@ -93,7 +93,7 @@ impl Edit {
 /// The passkeys of an account, the oldest first.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails when the store cannot be read.
 pub async fn of_account(
     context: &AdminContext,
     owner: (TenantId, AccountId),
@@ -132,7 +132,7 @@ async fn check_room(context: &AdminContext, known: &[Passkey]) -> Result<(), Pro
 /// The `PublicKeyCredentialCreationOptionsJSON` for a new passkey. Nothing is stored.
 ///
 /// # Errors
-/// When the account cannot have another one.
+/// Fails when the account cannot have another one.
 pub async fn creation_options(
     context: &AdminContext,
     owner: (TenantId, AccountId),
@@ -168,7 +168,7 @@ pub async fn creation_options(
 /// Stores the browser's answer to [`creation_options`], with an entry in the audit log.
 ///
 /// # Errors
-/// When the answer is not accepted, the account cannot have another passkey, or the store cannot be written.
+/// Fails when the answer is not accepted, the account cannot have another passkey, or the store cannot be written.
 pub async fn add(
     context: &AdminContext,
     call: &Call,
@@ -229,7 +229,7 @@ pub async fn add(
 /// Removes the passkey with this id, with an entry in the audit log.
 ///
 /// # Errors
-/// When the account has no such passkey, or the store cannot be written.
+/// Fails when the account has no such passkey, or the store cannot be written.
 pub async fn remove(
     context: &AdminContext,
     call: &Call,
@@ -285,7 +285,7 @@ fn unbind_session(
 /// The `PublicKeyCredentialRequestOptionsJSON` for a login. Nothing is stored.
 ///
 /// # Errors
-/// When the store has no key for challenges.
+/// Fails when the store has no key for challenges.
 pub fn request_options(
     snapshot: &DirectorySnapshot,
     party: &RelyingParty,
@@ -313,7 +313,7 @@ pub enum PasskeyLogin {
 /// cannot use a challenge twice, and a passkey that is removed meanwhile gives no session.
 ///
 /// # Errors
-/// When the store cannot be read or written.
+/// Fails when the store cannot be read or written.
 pub async fn log_in(
     context: &AdminContext,
     credential: &Value,

@@ -77,7 +77,7 @@ pub fn is_refusal(problem: &Problem) -> bool {
 /// The value of the cookie that says when the user of a session has given a proof.
 ///
 /// # Errors
-/// When the store has no key to sign it with.
+/// Fails when the store has no key to sign it with.
 pub fn seal(snapshot: &DirectorySnapshot, session: &str, at: Timestamp) -> Result<CredentialSecret, Problem> {
     let signature = signature(snapshot, session, at);
     let signature = signature.ok_or_else(|| Problem::unavailable("the key for proofs cannot be read"))?;

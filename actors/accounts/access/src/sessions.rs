@@ -115,7 +115,7 @@ impl SessionUser {
     /// Uses up a link of `angarium web`; `None` if it is unknown, used or expired.
     ///
     /// # Errors
-    /// When the store cannot be written.
+    /// Fails when the store cannot be written.
     pub async fn of_link(context: &AdminContext, code: &CredentialSecret) -> Result<Option<Self>, Problem> {
         let (snapshot, now) = (snapshot_so_far(context).await?, context.clock.timestamp());
         let link = code
@@ -141,7 +141,7 @@ impl SessionUser {
     /// Records the role that a user of the OpenID provider has now, on which the earlier sessions and tokens of this user depend.
     ///
     /// # Errors
-    /// When the user has no role, its tenant or domain does not exist, or the store cannot be written.
+    /// Fails when the user has no role, its tenant or domain does not exist, or the store cannot be written.
     pub async fn of_provider(
         context: &AdminContext,
         subject: &str,
@@ -190,7 +190,7 @@ impl SessionUser {
     /// Begins a session, and returns the secret for its cookie.
     ///
     /// # Errors
-    /// When the store cannot be written.
+    /// Fails when the store cannot be written.
     pub async fn begin(
         self,
         context: &AdminContext,

@@ -442,7 +442,7 @@ pub struct TokenRow {
     scopes: Vec<String>,
     /// What it may do, in words; null if it is not restricted.
     restricted_to: Option<String>,
-    /// The same for programs.
+    /// The restriction in a form for programs.
     #[schemars(extend("x-code" = true))]
     restriction: Option<RestrictionDetails>,
 }
@@ -563,7 +563,7 @@ pub struct MailAccessRow {
     last_used: Option<Time>,
     /// What it may do, in words; null if it is not restricted.
     restricted_to: Option<String>,
-    /// The same for programs.
+    /// The restriction in a form for programs.
     #[schemars(extend("x-code" = true))]
     restriction: Option<RestrictionDetails>,
 }

@@ -115,7 +115,7 @@ pub enum CodeResult {
 /// use a code twice nor guess faster.
 ///
 /// # Errors
-/// After too many attempts, or when the store cannot be read or written.
+/// Fails after too many attempts, or when the store cannot be read or written.
 pub async fn verify(
     context: &AdminContext,
     (tenant, account): (TenantId, AccountId),
@@ -152,7 +152,7 @@ pub async fn verify(
 /// Turns the second factor on, if the code shows that the user's app has the secret. Returns the recovery codes.
 ///
 /// # Errors
-/// When secret or code is wrong, there is a second factor already, or the store cannot be written.
+/// Fails when secret or code is wrong, there is a second factor already, or the store cannot be written.
 pub async fn enable(
     context: &AdminContext,
     (tenant, account): (TenantId, AccountId),
@@ -171,7 +171,7 @@ pub async fn enable(
 /// or a recovery code. Returns the new recovery codes.
 ///
 /// # Errors
-/// When the secret or one of the codes is wrong, or the store cannot be written.
+/// Fails when the secret or one of the codes is wrong, or the store cannot be written.
 pub async fn replace(
     context: &AdminContext,
     (tenant, account): (TenantId, AccountId),
@@ -239,7 +239,7 @@ fn new_factor(secret: &str, code: &str, now: Timestamp) -> Result<(SecondFactor,
 /// Turns the second factor off.
 ///
 /// # Errors
-/// When the store cannot be written.
+/// Fails when the store cannot be written.
 pub async fn disable(
     context: AdminContext,
     (tenant, account): (TenantId, AccountId),

@@ -22,7 +22,7 @@ use crate::{
 };
 
 impl Credential {
-    /// The same session with the cookie of a [proof], which may bring back its role. A cookie of another session is ignored.
+    /// Adds the cookie of a [proof] to this session, which may bring back its role. A cookie of another session is ignored.
     #[must_use]
     pub fn with_proof(mut self, cookie: &CredentialSecret) -> Self {
         let snapshot = self.directory.snapshot();

@@ -49,7 +49,7 @@ impl Operation for RecoverySet {
 /// Mails a confirmation link to `to`. The caller has proved the account's password, or may set it.
 ///
 /// # Errors
-/// When the account cannot have this address, a limit is reached, or the store cannot be written.
+/// Fails when the account cannot have this address, a limit is reached, or the store cannot be written.
 pub async fn propose(
     context: &AdminContext,
     call: &Call,
@@ -125,7 +125,7 @@ impl Confirmation {
     /// Checks a code without using it up. `None` if it is unknown, used or expired.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails when the store cannot be read.
     pub async fn find(context: &AdminContext, code: &CredentialSecret) -> Result<Option<Self>, Problem> {
         let Some(mut state) = RecoveryState::named_by(context, code).await? else {
             return Ok(None);
@@ -157,7 +157,7 @@ impl Confirmation {
     /// Uses up the link, and tells the account and its earlier recovery address.
     ///
     /// # Errors
-    /// When the account has changed meanwhile, or the store cannot be written.
+    /// Fails when the account has changed meanwhile, or the store cannot be written.
     pub async fn confirm(self, peer: IpAddr) -> Result<(), Problem> {
         let what = format!(
             "confirm {} as the recovery address of {}",

@@ -114,7 +114,7 @@ impl ResetLink {
     /// Checks a code without using it up. `None` if it is unknown, used or expired.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails when the store cannot be read.
     pub async fn find(context: &AdminContext, code: CredentialSecret) -> Result<Option<Self>, Problem> {
         let Some(state) = RecoveryState::named_by(context, &code).await? else {
             return Ok(None);
@@ -157,8 +157,8 @@ impl ResetLink {
     /// Sets the password, ends all links, sessions and connections of the account, and tells both of its addresses.
     ///
     /// # Errors
-    /// When the password is too weak, which leaves the link valid; when the link has ended meanwhile; or when the store cannot
-    /// be written.
+    /// Fails when the password is too weak, which leaves the link valid; when the link has ended meanwhile; or when the store cannot be
+    /// written.
     pub async fn reset(
         self,
         password: &str,

@@ -18,7 +18,7 @@ pub fn name_of_setter(account: AccountId, to: &RecoveryAddress) -> String {
 /// The credential on which an address depends, if any. Blocks.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails when the store cannot be read.
 pub fn setter_of(
     view: &View,
     tenant: TenantId,
