@@ -76,7 +76,7 @@ fn default_files(reader: &Reader<'_>, owner: AccountId) -> Result<MailboxKey> {
 /// The ids of all files of a collection that have a link. Blocks.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails when the store cannot be read.
 pub fn files_with_links(view: &View, collection: MailboxKey) -> Result<Vec<Uid>, StoreError> {
     let mut linked = Vec::new();
     for item in stored::items(view, collection, TOP) {
@@ -92,7 +92,7 @@ impl User {
     /// Ends the links of all files of a collection.
     ///
     /// # Errors
-    /// When the user is not its owner.
+    /// Fails when the user is not its owner.
     pub async fn unpublish_files(&self, collection: &Collection) -> Result<()> {
         let key = collection.require(AccessLevel::Owner)?;
         let linked = self.read(move |reader| Ok(files_with_links(reader.view, key)?));

@@ -47,7 +47,7 @@ impl User {
     /// Whether a sender is a colleague, was written to, or is in an address book of the user. Blocks.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails when the store cannot be read.
     pub fn knows(&self, reader: &Reader<'_>, sender: &EmailAddress) -> Result<bool> {
         if self.is_colleague(sender) || has_written_to(reader.view, self.tenant, self.account, sender)? {
             return Ok(true);
@@ -58,7 +58,7 @@ impl User {
     /// Whether an address is in one of the user's own address books. Blocks.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails when the store cannot be read.
     pub fn has_contact(&self, reader: &Reader<'_>, address: &EmailAddress) -> Result<bool> {
         Ok(!self.addresses_of_contact(reader, address)?.is_empty())
     }
