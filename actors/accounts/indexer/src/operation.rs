@@ -51,7 +51,7 @@ impl SearchIndex {
 /// Deletes the indexes of a tenant whose accounts are deleted.
 ///
 /// # Errors
-/// When files cannot be deleted, or the indexer does not answer.
+/// Fails when files cannot be deleted, or the indexer does not answer.
 pub async fn erase(context: &AdminContext, tenant: TenantId) -> Result<(), Problem> {
     if let Ok(index) = context.service::<SearchIndex>() {
         return index.remove(Removal::Tenant(tenant)).await.map(drop);
@@ -64,7 +64,7 @@ pub async fn erase(context: &AdminContext, tenant: TenantId) -> Result<(), Probl
 /// nodes that do not answer, delete theirs within an hour.
 ///
 /// # Errors
-/// When files cannot be deleted, or the indexer does not answer.
+/// Fails when files cannot be deleted, or the indexer does not answer.
 pub async fn erase_account(
     context: &AdminContext,
     tenant: TenantId,
