@@ -47,7 +47,7 @@ pub fn has_assistant_keyword(flags: &Flags) -> bool {
     flags.keywords().iter().any(is_assistant_keyword)
 }
 
-/// The same flags without [`ASSISTANT_KEYWORD`].
+/// Returns the flags without [`ASSISTANT_KEYWORD`].
 #[must_use]
 pub fn without_assistant_keyword(flags: &Flags) -> Flags {
     let others = flags.keywords().iter().filter(|it| !is_assistant_keyword(it));
@@ -58,7 +58,7 @@ pub fn without_assistant_keyword(flags: &Flags) -> Flags {
 /// without its record.
 ///
 /// # Errors
-/// When the store does not commit the records.
+/// Fails when the store does not commit the records.
 pub async fn record(node: &Node, mailbox: MailboxKey, messages: &[NewMessage]) -> Result<(), ProposeError> {
     let record = Tracked {
         expires: node.clock.timestamp() + RECORD_LIFETIME,
@@ -79,7 +79,7 @@ pub async fn record(node: &Node, mailbox: MailboxKey, messages: &[NewMessage]) -
 /// Whether a restricted credential has added the message with this blob, within the last 400 days. Blocks.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails when the store cannot be read.
 pub fn is_recorded(
     view: &View,
     tenant: TenantId,
@@ -96,7 +96,7 @@ fn record_name(account: AccountId, blob: BlobId) -> String {
 /// Notes that a restricted credential deletes these messages. Call it before the deletion, like [`record`].
 ///
 /// # Errors
-/// When the messages cannot be read, or the store does not commit the records.
+/// Fails when the messages cannot be read, or the store does not commit the records.
 pub async fn record_deletions(node: &Node, expunge: &Expunge) -> Result<(), ProposeError> {
     let mailbox = expunge.mailbox;
     let expunge = expunge.clone();
@@ -141,7 +141,7 @@ fn not_read(error: impl Display) -> ProposeError {
 /// Whether a restricted credential has deleted a message with this blob, within the last 400 days. Blocks.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails when the store cannot be read.
 pub fn is_deletion_recorded(
     view: &View,
     tenant: TenantId,
