@@ -29,7 +29,7 @@ impl Categories {
     /// Reads the preferences `categories` and `senderCategories`. Values that the app has not written count as absent. Blocks.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails when the store cannot be read.
     pub fn read(view: &View, owner: ModelKey) -> Result<Self, Problem> {
         let stored = saved(view, &PREFERENCES, owner.tenant, &owner.account.to_string())?;
         let preferences: Value = stored
@@ -59,7 +59,7 @@ impl Categories {
     /// The category of a message with this header section. Blocks.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails when the store cannot be read.
     pub fn of(&self, view: &View, directory: &DirectorySnapshot, header: &[u8]) -> Result<Category, Problem> {
         let author = only_author(header);
         let corrected = author

@@ -63,7 +63,7 @@ struct Lesson<'a> {
 /// Trains an account's filter from its mailboxes. Returns when the training is durable.
 ///
 /// # Errors
-/// When the store cannot be read or written.
+/// Fails when the store cannot be read or written.
 pub async fn learn_from_mailboxes(node: &Node, model: ModelKey) -> Result<(), Problem> {
     let now = node.clock.timestamp();
     let read = node.read_for(model.account, move |store| {

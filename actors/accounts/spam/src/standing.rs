@@ -96,7 +96,7 @@ impl Standing {
     /// Reads an account's standing of the sender of a message. Blocks.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails when the store cannot be read.
     pub fn read(
         view: &View,
         owner: ModelKey,
@@ -160,7 +160,7 @@ pub fn only_author(header: &[u8]) -> Option<EmailAddress> {
 /// Whether a header names, in In-Reply-To, a recent message in the Sent mailbox of an account. Blocks.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails when the store cannot be read.
 pub fn answers_sent_mail(view: &View, owner: ModelKey, header: &[u8]) -> Result<bool, Problem> {
     let Some(answered) = Summary::answered_by(header) else {
         return Ok(false);
