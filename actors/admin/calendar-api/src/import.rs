@@ -46,8 +46,8 @@ pub struct FileToImport {
 /// audit log: that is left to the caller.
 ///
 /// # Errors
-/// When the import cannot go on, for example over the quota. A file or an item that cannot be read is no error, and is only listed in
-/// the report.
+/// Fails when the import cannot go on, for example over the quota. A file or an item that cannot be read is no error, and is only
+/// listed in the report.
 pub async fn import_file(
     context: &AdminContext,
     call: &Call,
