@@ -61,7 +61,7 @@ impl Operation for MailArchive {
 /// A ZIP file with these documents, the collections of an account, and its mail as a Maildir.
 ///
 /// # Errors
-/// When an import or export of the account is running.
+/// Fails when an import or export of the account is running.
 pub async fn account_zip(
     context: &AdminContext,
     account: &FoundAccount,

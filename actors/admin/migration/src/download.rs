@@ -55,7 +55,7 @@ pub fn zip_download(name: &str, content: ByteStream) -> Download {
 /// Writes a new file that only its owner can read.
 ///
 /// # Errors
-/// When the file exists or cannot be written, or the client goes away. An incomplete file is deleted.
+/// Fails when the file exists or cannot be written, or the client goes away. An incomplete file is deleted.
 pub async fn save_new(path: String, mut content: ByteStream, output: Output) -> Result<Notes, Problem> {
     let (runtime, shown) = (Handle::current(), path.clone());
     let written = blocking(move || {

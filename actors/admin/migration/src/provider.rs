@@ -62,7 +62,7 @@ impl CheckedProvider {
     /// Resolves the name of a server. Connections go only to the addresses that are found now.
     ///
     /// # Errors
-    /// If the DNS fails, or an address is not allowed.
+    /// Fails if the DNS fails, or an address is not allowed.
     pub async fn resolve(
         web: WebClient,
         config: &Config,
@@ -94,7 +94,7 @@ impl CheckedProvider {
     /// Opens a connection, still without TLS.
     ///
     /// # Errors
-    /// If no address answers.
+    /// Fails if no address answers.
     pub async fn open(&self) -> Result<Socket, ProviderError> {
         Ok(client::open(&self.0).await?)
     }
@@ -102,7 +102,7 @@ impl CheckedProvider {
     /// Begins TLS.
     ///
     /// # Errors
-    /// If the certificate is not valid for the name of the server.
+    /// Fails if the certificate is not valid for the name of the server.
     pub async fn secure(&self, socket: Socket) -> Result<Socket, ProviderError> {
         Ok(client::secure(socket, &self.0).await?)
     }

@@ -22,7 +22,7 @@ impl ExistingMail {
     /// Reads which messages the account has. Blocks.
     ///
     /// # Errors
-    /// If the store cannot be read.
+    /// Fails if the store cannot be read.
     pub fn read(node: &Node, tenant: TenantId, account: AccountId) -> Result<Self, Problem> {
         let folders = Folders::new(node.clone(), tenant, account, true)?;
         let inbox = inbox(&node.store.snapshot(), tenant, account)?;
@@ -41,7 +41,7 @@ impl ExistingMail {
     /// Whether the account has a message with this digest. Each stored message can be claimed only once. Blocks.
     ///
     /// # Errors
-    /// If the store cannot be read.
+    /// Fails if the store cannot be read.
     pub fn claim(&mut self, store: &Store, digest: Digest) -> Result<bool, Problem> {
         let found = self
             .messages
