@@ -81,7 +81,7 @@ fn new_owner(
 /// The account that has the public folders of a tenant. It is created if there is none.
 ///
 /// # Errors
-/// When the tenant has no domain, or the store cannot be written.
+/// Fails when the tenant has no domain, or the store cannot be written.
 pub async fn ensure_owner(context: &AdminContext, tenant: TenantId) -> Result<AccountId, Problem> {
     if let Some(owner) = owner(context, tenant).await? {
         return Ok(owner.id);

@@ -176,7 +176,7 @@ impl Plan {
 /// Revokes in the restored store whatever was revoked in `newer`. `context` has the restored store, which no server has opened yet.
 ///
 /// # Errors
-/// When a store cannot be read, or the restored store cannot be changed. Only a part may have been ended then.
+/// Fails when a store cannot be read, or the restored store cannot be changed. Only a part may have been ended then.
 pub async fn keep_ended(context: &AdminContext, call: &Call, newer: View) -> Result<KeptEnded, Problem> {
     let snapshot = current_snapshot(context).await?;
     let now = context.clock.timestamp();

@@ -64,7 +64,7 @@ impl Kind {
 /// Counts the accounts and credentials that work in a store at this time. Kinds of which the store has nothing are left out. Blocks.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails when the store cannot be read.
 pub fn count(view: &View, now: Timestamp) -> Result<Vec<BroughtBack>, StoreError> {
     let mut counts: BTreeMap<Kind, usize> = BTreeMap::new();
     for (tenant, _) in tenants(view)? {

@@ -17,7 +17,7 @@ use super::{Comparison, RestoredAccount, accounts_of, deleted, undamaged};
 /// The files of a store that have a public link. [`keep_ended`](super::keep_ended) reads only these files in the newer store. Blocks.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails when the store cannot be read.
 pub fn linked_files(view: &View) -> Result<Vec<(MailboxKey, Uid)>, StoreError> {
     let mut found = Vec::new();
     for (tenant, _) in tenants(view)? {
