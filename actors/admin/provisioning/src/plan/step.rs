@@ -501,7 +501,8 @@ impl Planner<'_> {
             found, step, parts, ..
         }: &mut Draft<'_>,
     ) {
-        // The current password may be replaced if an import of an earlier version has set it, and no owner has chosen it.
+        // Remove a password that is only the placeholder from Google's export. An import of an earlier version has set it, and no owner
+        // has chosen it.
         if matches!(self.source, Source::File)
             && self
                 .snapshot
