@@ -73,7 +73,7 @@ async fn queued(mail: &LocalMail, caller: Caller) -> Result<Page, String> {
 /// What `mailq` prints while the server is down. Blocks.
 ///
 /// # Errors
-/// When this user may not list the spool.
+/// Fails when this user may not list the spool.
 pub fn list_spool(spool: &Spool) -> std::io::Result<Vec<String>> {
     spool.names()?;
     let rows = spooled(spool, std::time::SystemTime::now().into());

@@ -23,7 +23,7 @@ const TRANSFER_LIMIT: Duration = Duration::from_secs(30);
 /// Reads a request and answers it.
 ///
 /// # Errors
-/// When the connection fails.
+/// Fails when the connection fails.
 pub async fn serve(
     mail: &LocalMail,
     pickup: &Address<pickup::Msg>,

@@ -113,7 +113,7 @@ impl Spool {
     /// Creates the directory for this process's user, if there is none.
     ///
     /// # Errors
-    /// When it cannot be created, or exists with another owner or mode.
+    /// Fails when it cannot be created, or exists with another owner or mode.
     pub fn create(&self) -> io::Result<()> {
         if !self.path.exists() {
             DirBuilder::new().mode(0o700).create(&self.path)?;
@@ -152,7 +152,7 @@ impl Spool {
     /// Adds a message. When this returns, it survives a power cut.
     ///
     /// # Errors
-    /// When the directory cannot be used, or the file cannot be written.
+    /// Fails when the directory cannot be used, or the file cannot be written.
     pub fn add(&self, submission: &Submission, text: &[u8]) -> io::Result<()> {
         // Create a missing spool if this process owns the socket's directory. It then runs as the server's user, and can do what the
         // server's first start would.
@@ -196,7 +196,7 @@ impl Spool {
     /// The names of the entries that may be mail, the oldest first.
     ///
     /// # Errors
-    /// When the directory cannot be used, or this user may not list it.
+    /// Fails when the directory cannot be used, or this user may not list it.
     pub fn names(&self) -> io::Result<Vec<String>> {
         self.directory()?;
 
