@@ -15,7 +15,7 @@ pub(crate) struct Credentials {
 /// The value of the CAA record, as in a zone file. `None` without ACME, and before the first order has made an account.
 ///
 /// # Errors
-/// When the account cannot be read.
+/// Fails when the account cannot be read.
 pub async fn caa_record(context: &AdminContext) -> Result<Option<String>, Problem> {
     let settings = &context.config().acme;
     let directory = settings.directory.to_string();

@@ -24,7 +24,7 @@ pub(crate) const MAX_TOKEN: usize = 255;
 /// The answer to the challenge with this token. RFC 8555 §8.3
 ///
 /// # Errors
-/// When there is no such challenge.
+/// Fails when there is no such challenge.
 pub async fn key_authorization(context: &AdminContext, token: &str) -> Result<String, Problem> {
     let not_found = || Problem::not_found("there is no such challenge");
     if token.len() > MAX_TOKEN {
@@ -39,7 +39,7 @@ pub async fn key_authorization(context: &AdminContext, token: &str) -> Result<St
 /// TLS with the certificate that answers the challenge for a host name. RFC 8737 §3
 ///
 /// # Errors
-/// When there is no such challenge.
+/// Fails when there is no such challenge.
 pub async fn tls_config(context: &AdminContext, name: &str) -> Result<Arc<ServerConfig>, Problem> {
     let name = DomainName::parse(name.as_bytes())?.to_string();
     let answer = digest(&SHA256, key_authorization(context, &name).await?.as_bytes());

@@ -30,7 +30,7 @@ struct Metadata {
 /// self-signed certificate.
 ///
 /// # Errors
-/// When the server is not running, or the store cannot be read.
+/// Fails when the server is not running, or the store cannot be read.
 pub async fn served_keys(context: &AdminContext) -> Result<Vec<String>, Problem> {
     let rows = certificates(context).await?;
     let mut keys = Vec::from_iter(rows.into_iter().filter_map(|row| row.tlsa));
@@ -46,7 +46,7 @@ pub async fn served_keys(context: &AdminContext) -> Result<Vec<String>, Problem>
 /// The names that get their certificates by ACME, because no file covers them.
 ///
 /// # Errors
-/// When ACME is enabled, and the server is not running.
+/// Fails when ACME is enabled, and the server is not running.
 pub async fn ordered_names(context: &AdminContext) -> Result<BTreeSet<String>, Problem> {
     Ok(inventory::wanted(context).await?.into_keys().collect())
 }
@@ -54,7 +54,7 @@ pub async fn ordered_names(context: &AdminContext) -> Result<BTreeSet<String>, P
 /// The domains by which CAA records name the configured authority; at least one. Only an unknown authority is asked for its domains.
 ///
 /// # Errors
-/// When the authority does not answer, or its directory names none.
+/// Fails when the authority does not answer, or its directory names none.
 pub async fn caa_identities(config: &Config) -> Result<Vec<String>, Problem> {
     let url = &config.acme.directory;
     if url.host.ends_with(".letsencrypt.org") {
@@ -73,7 +73,7 @@ pub async fn caa_identities(config: &Config) -> Result<Vec<String>, Problem> {
 /// The URL of this server's account at the configured authority. `None` before the first order has made one.
 ///
 /// # Errors
-/// When the account cannot be read.
+/// Fails when the account cannot be read.
 pub async fn account_url(context: &AdminContext) -> Result<Option<String>, Problem> {
     let directory = context.config().acme.directory.to_string();
     let stored = context

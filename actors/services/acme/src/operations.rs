@@ -82,7 +82,7 @@ impl Operation for CertificateList {
 /// All certificates in use, and the names that have none yet.
 ///
 /// # Errors
-/// When the server is not running, or the store cannot be read.
+/// Fails when the server is not running, or the store cannot be read.
 pub async fn certificates(context: &AdminContext) -> Result<Vec<CertificateRow>, Problem> {
     let (now, mut rows) = (context.clock.timestamp(), Vec::new());
     for (certificate, is_own) in inventory::files(context)? {
@@ -303,7 +303,7 @@ async fn next_key(record: AcmeCertificate, kind: KeyKind) -> Result<String, Prob
 /// until its first order succeeds.
 ///
 /// # Errors
-/// When the server is not running, or the store cannot be read.
+/// Fails when the server is not running, or the store cannot be read.
 pub async fn tlsa_records(context: &AdminContext, host: &str) -> Result<Vec<String>, Problem> {
     let mut files = inventory::files(context)?;
     files.retain(|(certificate, is_own)| !is_own && certificate.covers(host));
@@ -326,7 +326,7 @@ pub async fn tlsa_records(context: &AdminContext, host: &str) -> Result<Vec<Stri
 /// Like [`tlsa_records`], but returns none for a certificate from a file: another program may replace its key without notice.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails when the store cannot be read.
 pub async fn own_tlsa_records(context: &AdminContext, host: &str) -> Result<Vec<String>, Problem> {
     let server = context.of_tenant(None);
     let mut keys = Vec::new();

@@ -106,7 +106,7 @@ impl Renewals {
     /// Like [`Self::dns_has_changed`], and repeats the failed orders now, as far as the limits of the authority allow.
     ///
     /// # Errors
-    /// When the store cannot be read or written.
+    /// Fails when the store cannot be read or written.
     pub async fn retry_failed_orders(&self, context: &AdminContext) -> Result<(), Problem> {
         let now = context.clock.timestamp();
         let retry = |record: &mut AcmeCertificate| {
