@@ -135,7 +135,7 @@ impl HttpSockets {
     /// Binds the addresses of a configuration that are not bound yet.
     ///
     /// # Errors
-    /// When an address cannot be bound.
+    /// Fails when an address cannot be bound.
     pub fn prepare(&self, config: &Config) -> Result<Switch, Vec<String>> {
         let open = self.0.load();
         let bind = |address: &SocketAddr| match open.iter().find(|open| open.configured == *address) {
