@@ -33,7 +33,7 @@ use tokio::time::Instant;
 /// each command, and POP3 cannot lock them.
 const MAX_MAILBOXES: usize = 100_000;
 
-/// The restart limit for deliveries. A single bad message can crash a delivery, so many restarts are allowed.
+/// The restart limit for deliveries. A single bad message can crash a delivery, so the limit is high.
 const DELIVERY_INTENSITY: Intensity = Intensity::new(200, Duration::from_secs(10));
 
 /// The restart limit for a tenant's branch. It allows more restarts than the growing delays between them make possible: a branch that

@@ -30,7 +30,7 @@ const NONE: &str = "none";
 /// The branding of the local domain that equals this host name, or else of its nearest local parent domain.
 ///
 /// # Errors
-/// When the store cannot be read.
+/// Fails when the store cannot be read.
 pub async fn of_host(context: &AdminContext, host: &str) -> Result<Branding, Problem> {
     let names = std::iter::successors(Some(host), |name| Some(name.split_once('.')?.1));
     let names = names

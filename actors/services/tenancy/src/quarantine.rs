@@ -50,7 +50,7 @@ impl Quarantined {
     /// Reads the quarantined recipients of a queued message. `None` if no recipient is in quarantine. Blocks.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails when the store cannot be read.
     pub fn of(
         store: &Store,
         tenant: TenantId,
@@ -91,7 +91,7 @@ impl Quarantined {
     /// Calls `each` with each quarantined message of a tenant. Blocks.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails when the store cannot be read.
     pub fn each(store: &Store, tenant: TenantId, mut each: impl FnMut(Self)) -> Result<(), Problem> {
         for partition in spool::partitions_with_messages(&store.snapshot(), tenant)? {
             let mut after = None;
@@ -171,7 +171,7 @@ impl Quarantined {
 /// digest and the record that it was sent are one batch.
 ///
 /// # Errors
-/// When the store cannot be read or written.
+/// Fails when the store cannot be read or written.
 pub async fn send_digests(
     context: &AdminContext,
     directory: &DirectorySnapshot,

@@ -79,7 +79,7 @@ struct PersonalFields {
     phone: Option<String>,
     /// Mobile phone number
     mobile: Option<String>,
-    /// Pronouns, such as she/her
+    /// Such as she/her
     pronouns: Option<String>,
 }
 

@@ -34,7 +34,7 @@ impl OrganisationSignature {
     /// Reads the tenant's template and the account's profile. `None` if the tenant has no template. Blocks.
     ///
     /// # Errors
-    /// When the store cannot be read.
+    /// Fails when the store cannot be read.
     pub fn read(view: &View, tenant: TenantId, account: AccountId) -> Result<Option<Self>, Problem> {
         let template = saved(view, &SIGNATURE_TEMPLATES, tenant, ONLY)?.unwrap_or_default();
         if template.source.is_empty() {
