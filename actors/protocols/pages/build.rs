@@ -19,16 +19,17 @@ type Files = BTreeMap<String, Vec<u8>>;
 
 const UI: &str = "../../../ui";
 
-/// What is in `ui` only while somebody works on the pages.
+/// The directories in `ui` that exist only while somebody works on the pages. They are no sources.
 const NOT_SOURCES: [&str; 3] = ["node_modules", "dist", "generated"];
 
-/// With the value `none`, the program has no pages and the build needs no Node.js.
+/// The environment variable that controls the build of the pages. With the value `none`, the program has no pages and the build
+/// needs no Node.js.
 const PAGES_VARIABLE: &str = "ANGARIUM_PAGES";
 
 /// The oldest major version of Node.js that builds the pages. Keep it equal to `engines` in `ui/package.json`.
 const OLDEST_NODE: u32 = 26;
 
-/// DEFLATE, without a name or a time. RFC 1952 §2.3
+/// A gzip header for DEFLATE, without a file name or a time. RFC 1952 §2.3
 const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 2, 255];
 
 fn main() -> ExitCode {
@@ -118,7 +119,7 @@ fn install_packages(ui: &Path, packages: &Path) -> Result<()> {
     Ok(fs::write(installed, lock)?)
 }
 
-/// What a program has printed.
+/// Runs a program, and returns what it has printed.
 fn run(command: &mut Command) -> Result<String> {
     let name = command.get_program().display().to_string();
     let output = command

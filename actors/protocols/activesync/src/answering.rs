@@ -1,4 +1,5 @@
-//! Gives a reply or a forward the sender that the server's rule chooses. A phone writes the account's main address into every message.
+//! Chooses the From address of a reply or a forward by the server's rule. A phone writes the account's main address into every
+//! message.
 
 use groupware::Reader;
 use message::{
@@ -11,7 +12,8 @@ use operation_schema::Problem;
 
 use crate::{client::Client, email::OpenMail, folders::Folder};
 
-/// The text with the address that the original came to in From, unless the user has chosen another than the main address. Blocks.
+/// Rewrites From to the address that the original was sent to, unless the user has chosen an address other than the main one.
+/// Blocks.
 pub(crate) fn with_answer_sender(
     client: &Client,
     reader: &Reader,
@@ -38,7 +40,7 @@ pub(crate) fn with_answer_sender(
         return Ok(text);
     }
 
-    // A team answers under its own name, and a mask under none.
+    // A team answers under its own display name, and a masked address under none.
     let named = directory
         .account(&sender.base().lookup_key())
         .unwrap_or(client.account);

@@ -1,4 +1,4 @@
-//! Who asks: the account and its device.
+//! The sender of an ActiveSync request: the account and its device.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -14,9 +14,9 @@ use store::{apply::Outcome, command::Command, propose::Answer, record::directory
 
 use crate::{ActiveSyncContext, memory::ActiveSyncService};
 
-/// How old the time of the last use of a device may be. Writing it is a commit.
+/// The time of a device's last use is only updated when it is this old, because each update is a commit.
 const LAST_USE_PRECISION: Duration = Duration::from_secs(3600);
-/// Characters of what a device says about itself.
+/// The most characters that are kept of each text that a device sends about itself.
 const MAX_FACT: usize = 200;
 const DAY: u64 = 86_400;
 
@@ -128,10 +128,10 @@ impl Client {
         hasher.finalize().into()
     }
 
-    /// The id for a command that the client may repeat, and its outcome if it has been applied.
+    /// The idempotency id for a command that the client may retry, and the command's outcome if it has already been applied.
     ///
-    /// The store keeps outcomes for `store.command_retention` from the time in the id. That is the end of the day, so that
-    /// all repetitions of a day have the same id.
+    /// The store keeps outcomes for `store.command_retention` from the time in the id. That time is the end of the day, so that all
+    /// retries on one day have the same id.
     pub(crate) async fn once(&self, hash: [u8; 32]) -> Result<(CommandId, Option<Outcome>), Problem> {
         let [a, b, tail @ ..] = *hash.first_chunk::<10>().unwrap_or(&[0; 10]);
         let id = |day| {
@@ -147,7 +147,8 @@ impl Client {
         Ok((id(today + 1), first.or(second)))
     }
 
-    /// What became of a command of this user. The store asks all shards, but the outage of another tenant's must not stop the user.
+    /// The stored outcome of a command of this user. The store asks all shards, but the outage of another tenant's shard must not
+    /// stop the user.
     pub(crate) async fn outcome(&self, id: CommandId) -> Result<Option<Outcome>, Problem> {
         let store = &self.node.store;
         if !store.is_remote() || !store.snapshot().skip_unavailable().is_partial() {
@@ -165,7 +166,7 @@ impl Client {
     }
 }
 
-/// A text of a device, as it is stored and shown.
+/// Cleans and shortens a text from a device, for storing and showing it.
 pub(crate) fn fact(text: &str) -> String {
     text.chars()
         .filter(|it| !it.is_control())

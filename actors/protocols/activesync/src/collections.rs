@@ -17,7 +17,7 @@ use crate::{
     folders::{Class, Folder, ItemRefusal, ItemWritten},
 };
 
-/// What the conversion needs to know. Without a collection, the user's own addresses count.
+/// The context for converting items to and from ActiveSync. Without a collection, the user's own addresses count.
 pub(crate) fn context(client: &Client, collection: Option<&Collection>) -> ItemContext {
     let owner = collection.map_or(client.account, Collection::owner);
     let addresses = client.user.groupware.directory.snapshot().own_addresses(owner);
@@ -74,7 +74,7 @@ pub(crate) fn is_writer(client: &Client, item: &Item) -> bool {
     item.properties.get(WRITER) == Some(&writer(client))
 }
 
-/// Before 16.0 the client itself mails invitations, answers and cancellations.
+/// The options for storing an item. Before ActiveSync 16.0, the client itself mails invitations, answers and cancellations.
 fn write_options(client: &Client, condition: Precondition) -> WriteOptions {
     let sending = if client.version >= Version::V16_0 {
         Sending::Send
@@ -136,7 +136,7 @@ pub(crate) async fn add(
             let collection = collection.clone();
             let first = client.user.read(move |reader| reader.item(&collection, &name));
             let first = first.await?.ok_or(ItemRefusal::Conflict)?;
-            // The user may have edited it since the first request. A change of somebody else wins.
+            // The user may have edited the item since the first request. A change of somebody else wins.
             match is_writer(client, &first) {
                 true => {
                     change(
@@ -214,7 +214,7 @@ pub(crate) async fn delete(
     edit(client, folder, uid, SyncOptions::default(), removal).await
 }
 
-/// Stores what `change` makes of an item, unless somebody else has changed that meanwhile. A calendar without entries is
+/// Stores what `change` makes of an item, unless somebody else has changed the item meanwhile. A calendar without entries is
 /// removed. `change` returns whether the client must be sent the result.
 async fn edit(
     client: &Client,
@@ -282,7 +282,8 @@ pub(crate) async fn move_item(
         let item = reader
             .item_by_id(&stored, Uid::new(uid))?
             .ok_or(GroupwareError::NotFound)?;
-        // Names are chosen by clients of DAV, and mean nothing to a phone.
+        // If the target has an item of the same name, pick another name. Item names are chosen by DAV clients, and mean nothing to
+        // a phone.
         let other = reader
             .item(&into, &item.name)?
             .map(|_| format!("{}-{uid}-{}", stored.id(), item.etag));

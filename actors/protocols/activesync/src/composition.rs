@@ -20,7 +20,7 @@ use crate::{
 
 #[derive(Default)]
 pub(crate) struct Composition {
-    /// Whole header fields, without those about the content.
+    /// The message's complete header fields, except the `Content-` fields.
     fields: Vec<Vec<u8>>,
     plain: Option<String>,
     html: Option<String>,
@@ -28,20 +28,20 @@ pub(crate) struct Composition {
 }
 
 struct AttachedPart {
-    /// With its header.
+    /// The MIME part, including its header.
     entity: Vec<u8>,
-    /// Whether the HTML may show it.
+    /// Whether the HTML body may show this attachment inline.
     is_inline: bool,
-    /// Its number in the message that it was read from.
+    /// The part's number in the message that it was read from.
     number: Option<usize>,
-    /// What the client that added it calls it.
+    /// The `ClientId` given by the client that added the attachment.
     client_id: Option<String>,
 }
 
 /// What a client calls an attachment: its number in the message that the client knows, or its `ClientId`.
 pub(crate) type AttachmentName = (Option<usize>, Option<String>);
 
-/// The whole fields of a header: those about the content, and the others.
+/// Splits a header into complete fields: the `Content-` fields, and all others.
 fn divide(header: &[u8]) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
     let mut fields = Vec::<Vec<u8>>::new();
     for line in header
@@ -171,7 +171,7 @@ impl Composition {
             .extend((!list.is_empty()).then(|| format!("{name}: {list}\r\n").into_bytes()));
     }
 
-    /// Makes the changes that a client sends for a draft. What it does not name stays. MS-ASEMAIL §3.2.5.4
+    /// Makes the changes that a client sends for a draft. Fields that the client does not name stay unchanged. MS-ASEMAIL §3.2.5.4
     pub(crate) fn edit(&mut self, data: &Element) -> Result<(), Problem> {
         if let Some(body) = data.child(base::Body) {
             let text = Some(body.text_of(base::Data).unwrap_or_default().to_owned());
@@ -291,7 +291,7 @@ impl AttachedPart {
         let content = add.child(base::Content).map(Element::octets).unwrap_or_default();
         let media = add.text_of(base::ContentType).filter(token);
         let media = media.filter(|it| it.contains('/') && !begins_with(it.as_bytes(), "multipart/"));
-        // A message must not be encoded. RFC 2046 §5.2.1
+        // An attached message must not have a transfer encoding such as Base64. RFC 2046 §5.2.1
         let (media, encoding, content) = match media.unwrap_or("application/octet-stream") {
             it if add.number(base::Method) == Some(5) || begins_with(it.as_bytes(), "message/") => {
                 ("message/rfc822", "8bit", with_crlf(&content))

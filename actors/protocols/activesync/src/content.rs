@@ -17,18 +17,18 @@ use crate::{
     folders::{Class, Folder},
 };
 
-/// About so many changes are read at once.
+/// The approximate number of changes that are read at once.
 const CHANGES: usize = 1000;
 
 /// A folder at one moment. Reading it blocks.
 pub(crate) enum OpenFolder<'a> {
-    /// The snapshot is not older than the view.
+    /// A mailbox with its cached view, and a store snapshot that is not older than that view.
     Mailbox(&'a Folder, Arc<MailboxView>, View),
     Collection(&'a Collection, &'a Reader<'a>),
 }
 
 impl Folder {
-    /// A collection must have been read with the same reader.
+    /// Opens the folder for reading. If it is a collection, it must have been read with the same `reader`.
     pub(crate) fn open<'a>(
         &'a self,
         client: &Client,
@@ -42,7 +42,7 @@ impl Folder {
         Ok(OpenFolder::Mailbox(self, view, client.node.store.snapshot()))
     }
 
-    /// The state of a client that has nothing of it.
+    /// The sync state of a client that has no item of this folder yet.
     pub(crate) fn first_state(&self) -> SyncState {
         let of_mailbox = self.mailbox.as_ref().map(|entry| entry.state.uid_next.get());
         let uid_next = of_mailbox.or(self.collection.as_ref().map(uid_next));
@@ -53,8 +53,8 @@ impl Folder {
         state.seal(&client.hash("sync key", &[self.id().as_bytes()]))
     }
 
-    /// The state in a key of this device, unless it is older than the oldest record of a removal, or newer than the folder,
-    /// which happens when a backup is restored.
+    /// Decodes a sync key of this device. `None` if the key is invalid, older than the oldest record of a removal, or newer than
+    /// the folder, which happens when a backup is restored.
     pub(crate) fn state(&self, client: &Client, key: &str) -> Option<SyncState> {
         let state = SyncState::open(key, &client.hash("sync key", &[self.id().as_bytes()]))?;
         self.can_continue(&state).then_some(state)

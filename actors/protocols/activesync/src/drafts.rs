@@ -1,7 +1,7 @@
 //! Drafts, from version 16.0.
 //!
 //! A message cannot change, so an edit replaces it with a new one. A device that has lost the answer still uses the old id, and the
-//! old numbers of attachments. So each edit is committed with a memo that leads from these to the new message.
+//! old numbers of attachments. So each edit is committed with a memo that maps the old id and numbers to the new message.
 
 use activesync::{
     Element,
@@ -30,13 +30,13 @@ use crate::{
 /// How often a draft may be added with the same sync key and `ClientId`.
 const MAX_REPETITIONS: u8 = 32;
 
-/// In a memo: the store's command, the hash of the device's command, and what the device calls the attachments.
+/// The content of an edit's memo: the store's command, the hash of the device's command, and what the device calls the attachments.
 type LastEdit = (CommandId, [u8; 32], Vec<AttachmentName>);
 
 /// The message that an edit begins with.
 struct Original {
     uid: u32,
-    /// Empty if the device knows this message itself.
+    /// The device's names for the attachments. Empty if the device knows this very message, and so its own part numbers.
     names: Vec<AttachmentName>,
 }
 
@@ -50,14 +50,14 @@ struct Draft {
     is_sent: bool,
 }
 
-/// Stores a new draft, or sends it: then the result is `None`. `hash` is the same if this is repeated.
+/// Stores a new draft, or sends it: then the result is `None`. `hash` identifies retries of the same request.
 pub(crate) async fn add(
     client: &Client,
     folder: &Folder,
     command: &Element,
     hash: [u8; 32],
 ) -> Result<Option<ItemWritten>, ItemRefusal> {
-    // A repeated Add may have been edited since, so it replaces what the request before has stored.
+    // A retried Add may carry a draft that was edited since, so it replaces what the earlier request has stored.
     let mut id = None;
     let mut stored = None;
     for attempt in 0..MAX_REPETITIONS {
@@ -105,7 +105,7 @@ pub(crate) async fn add(
     }))
 }
 
-/// Replaces or sends the draft that the device knows by this UID. `hash` is the same if this is repeated without a further edit.
+/// Replaces or sends the draft that the device knows by this UID. `hash` identifies retries of the same edit.
 pub(crate) async fn change(
     client: &Client,
     folder: &Folder,
@@ -136,7 +136,7 @@ pub(crate) async fn change(
     let import = upload(client, folder, &draft, replaced).await?;
     let id = client.node.ids.id();
     let edit: LastEdit = (id, hash, draft.names);
-    // The memo first: of two requests at once, the second is then repeated instead of refused.
+    // The memo comes first: of two concurrent requests, the second is then retried instead of refused.
     let commands = vec![
         memo.save(&edit, client.site.config.store.command_retention)?,
         import,
@@ -238,7 +238,7 @@ async fn compose(
     composed.await
 }
 
-/// Blocks.
+/// Reads the draft that an edit begins with, and its flags. Without an original, the draft is empty. Blocks.
 fn open(
     client: &Client,
     folder: &Folder,

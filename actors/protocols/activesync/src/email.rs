@@ -22,7 +22,7 @@ use store::read::mailbox::{self, Content};
 
 use crate::{client::Client, collections::context, folders::Folder, meetings::MAX_MESSAGE};
 
-/// Encoded octets that are read of the text, the HTML, and an invitation.
+/// The most bytes, before decoding, that are read of a message's text, its HTML, and an invitation.
 const MAX_TEXT: u64 = 4 << 20;
 /// The keyword of a message that was forwarded. RFC 9051 §2.3.2
 pub(crate) const FORWARDED: &str = "$Forwarded";
@@ -41,7 +41,7 @@ pub(crate) fn find(client: &Client, folder: &Folder, uid: u32) -> Result<Option<
     Ok(view.and_then(|view| Some(account.open(folder.id(), &view, view.row(uid)?))))
 }
 
-/// Reads a message for the reason why it cannot be read, which [`OpenMail`] only logs.
+/// Reads all chunks of a message, to return the read error that [`OpenMail`] only logs.
 pub(crate) fn check_data(reader: &Reader, folder: &Folder, uid: u32) -> Result<(), Problem> {
     if let Some(Content { blob, .. }) = mailbox::content(reader.view, folder.key, Uid::new(uid))? {
         for number in 0..blob.chunks {
@@ -67,7 +67,7 @@ impl OpenMail {
         }
     }
 
-    /// At most `limit` octets from the start of the message.
+    /// At most `limit` bytes from the start of the message.
     pub(crate) fn raw(&mut self, limit: u64) -> Result<Vec<u8>, Problem> {
         let (source, size) = (self.account.source(), u64::from(self.stored.row.size));
         self.stored
@@ -136,7 +136,7 @@ impl OpenMail {
         Ok(Some(decode::text(&part, &self.encoded(&part, MAX_TEXT)?)))
     }
 
-    /// All parts of a type that are no attachments, and whether that is all of them.
+    /// The text of all parts with this media type that are not attachments, and whether that text is complete.
     fn text(&mut self, media: &str) -> Result<Option<(String, bool)>, Problem> {
         let (mut texts, mut left, mut is_whole) = (Vec::new(), MAX_TEXT, true);
         for part in Vec::from_iter(text_parts(&self.structure, media).cloned()) {
@@ -188,7 +188,7 @@ impl OpenMail {
         };
         let body = match html {
             _ if options.takes(BodyType::Mime, size) && (wants_mime || !(takes_plain || takes_html)) => {
-                // One more, which shows whether the end is within a character.
+                // Read one more byte than asked for, which shows whether the cut is inside a character.
                 let limit = options.size(BodyType::Mime).unwrap_or(0) as u64 + 1;
                 options.body(BodyType::Mime, self.raw(limit)?, size)
             }
@@ -207,7 +207,7 @@ impl OpenMail {
         let attachment = |(number, part): (usize, &MimePart)| {
             let is_message = matches!(part.kind, PartKind::Message(_));
             let name = file_name(part);
-            // The client shows it as a meeting request.
+            // An invitation is not listed as an attachment, because the client shows it as a meeting request.
             if is_invitation && name.is_none() && part.media.as_str() == "text/calendar" {
                 return None;
             }
@@ -239,7 +239,7 @@ impl OpenMail {
         (!all.children().is_empty()).then_some(all)
     }
 
-    /// 0 is low, 2 high.
+    /// The message's `Importance`: 0 is low, 1 normal, 2 high.
     fn importance(&mut self) -> Result<u8, Problem> {
         let end = self.structure.parts.first().map_or(0, |top| top.body_start);
         let header = self.raw(end.min(MAX_HEADER as u64))?;
@@ -332,7 +332,7 @@ impl OpenMail {
             Some(email::MessageClass.text(class)),
         ];
         data.extend(invitation.into_iter().map(|(_, request)| Some(request)));
-        // The first five octets of the time in units of 100 ns since 1601. MS-ASEMAIL §2.2.2.22
+        // The conversation index: the first five bytes of the time in units of 100 ns since 1601. MS-ASEMAIL §2.2.2.22
         let index = (received + 11_644_473_600)
             .wrapping_mul(10_000_000)
             .to_be_bytes()
@@ -373,7 +373,7 @@ pub(crate) fn name_of(address: &ImapAddress) -> Option<String> {
 
 fn shown(address: &ImapAddress) -> Option<String> {
     let text = address.text()?;
-    // A name must not be able to end early and pass for an address.
+    // Remove quotes and line breaks, so that a display name cannot end early and pass for an address.
     let name = name_of(address).map(|name| name.replace(['"', '\\', '\r', '\n'], ""));
     Some(name.map_or_else(|| text.clone(), |name| format!("\"{name}\" <{text}>")))
 }
@@ -411,7 +411,7 @@ pub(crate) fn flag_elements(flags: &Flags) -> [Option<Element>; 4] {
     ]
 }
 
-/// The flags of a message after a client has sent these elements. What it does not name stays.
+/// The flags of a message after a client has sent these elements. Flags that the client does not name stay unchanged.
 pub(crate) fn changed_flags(old: &Flags, data: &Element) -> Flags {
     let is_flagged = data
         .child(email::Flag)
@@ -438,7 +438,8 @@ pub(crate) fn changed_flags(old: &Flags, data: &Element) -> Flags {
     Flags::new(system, old.keywords().iter().filter(stays).cloned()).with(&added)
 }
 
-/// Categories are keywords as Thunderbird writes its tags. Those with `$`, and the marks of spam, are for programs.
+/// The category for a keyword, which is read as Thunderbird writes its tags. Keywords that begin with `$`, and the marks of spam,
+/// are for programs and have no category.
 fn category(keyword: &Keyword) -> Option<String> {
     let text = keyword.as_str();
     let is_mark = ["junk", "nonjunk", "notjunk"]

@@ -16,11 +16,11 @@ use crate::{
     hierarchy, items, mailboxes,
 };
 
-/// Operations of a request.
+/// The most operations in one request.
 const MAX_OPERATIONS: usize = 100;
-/// An answer takes nothing further when it has so many octets.
+/// Once an answer has this many bytes, nothing more is added to it.
 const MAX_ANSWER: usize = 32 << 20;
-/// MS-ASCMD §2.2.3.177.8
+/// The status codes of ItemOperations. MS-ASCMD §2.2.3.177.8
 const MALFORMED: u8 = 2;
 const NOT_FOUND: u8 = 6;
 const BAD_RANGE: u8 = 8;
@@ -30,7 +30,7 @@ const NO_ATTACHMENT: u8 = 15;
 const DENIED: u8 = 16;
 const NOT_SUPPORTED: u8 = 156;
 
-/// With `is_multipart` the attachments are returned beside the element. MS-ASCMD §2.2.1.10.1
+/// Answers ItemOperations. With `is_multipart` the attachments are returned beside the element. MS-ASCMD §2.2.1.10.1
 pub(crate) async fn respond(
     client: &Client,
     request: &Element,

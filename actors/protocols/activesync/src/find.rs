@@ -20,14 +20,14 @@ use crate::{
     items, recipients,
 };
 
-/// Results of a search, and of one answer.
+/// The most results of a search, and of one answer.
 const MAX_RESULTS: usize = 1000;
 const MAX_PAGE: usize = 100;
-/// An answer takes no further result when it has so many octets.
+/// Once an answer has this many bytes, no further result is added.
 const MAX_ANSWER: usize = 4 << 20;
-/// Words and phrases of a query.
+/// The most words and phrases in a query.
 const MAX_TERMS: usize = 32;
-/// The [work](Matcher::work) of a search: a few seconds.
+/// The limit on the [work](Matcher::work) of a search, which amounts to a few seconds.
 const MAX_WORK: usize = 256 << 20;
 /// Statuses of Search. MS-ASCMD §2.2.3.177.13
 const INVALID: u8 = 2;
@@ -37,17 +37,18 @@ const TIMED_OUT: u8 = 10;
 /// When a message was received, the index of its mailbox, and its UID.
 type FoundMail = (Timestamp, usize, u32);
 
-/// What messages are looked for.
+/// A query for messages.
 struct MailQuery {
-    /// All mailboxes if there is none.
+    /// The ids of the folders to search. If the list is empty, all mailboxes are searched.
     folders: Vec<String>,
     is_deep: bool,
-    /// A message must have all texts of one of these.
+    /// The alternatives of the query (OR). A message matches if it has all texts of one alternative.
     alternatives: Vec<Vec<TextKey>>,
     received: Range<Timestamp>,
 }
 
-/// Words, phrases in quotation marks, `OR`, and names of fields as in `from:anna`, which is what iOS sends with Find.
+/// Parses a query text: words, phrases in quotation marks, `OR`, and names of fields as in `from:anna`, which is what iOS sends
+/// with Find.
 fn alternatives(text: &str) -> Option<Vec<Vec<TextKey>>> {
     let (mut alternatives, mut keys, mut is_quoted) = (Vec::new(), Vec::new(), false);
     let words = text.split(|it: char| {
@@ -80,7 +81,7 @@ fn alternatives(text: &str) -> Option<Vec<Vec<TextKey>>> {
 }
 
 impl MailQuery {
-    /// `conditions` are the children of `And`, or of the `Query` of Find.
+    /// Parses a query. `conditions` are the children of `And`, or of the `Query` of Find.
     fn parse(conditions: &[Element], options: &Element) -> Result<Self, u8> {
         let mut query = Self {
             folders: Vec::new(),
@@ -225,7 +226,7 @@ fn messages(
     let Some(folders) = query.mailboxes(client, reader)? else {
         return Ok(Err(INVALID));
     };
-    // More than the range, so that the client asks for the next.
+    // Search beyond the requested range, so that the total makes the client ask for the next page.
     let Some(found) = query.run(client, &folders, range.end + MAX_PAGE)? else {
         return Ok(Err(TIMED_OUT));
     };
@@ -289,7 +290,7 @@ pub(crate) fn search(client: &Client, reader: &Reader, request: &Element) -> Res
     };
     let mut store = tags::Store.with([tags::Status.text(page.as_ref().err().unwrap_or(&1))]);
     if let Ok(page) = page {
-        // No match is one empty result. MS-ASCMD §2.2.3.155.2
+        // A search without matches is answered with one empty `Result`. MS-ASCMD §2.2.3.155.2
         store.extend(page.results.is_empty().then(|| tags::Result.empty()));
         store.extend(page.elements(tags::Range, tags::Total));
     }

@@ -42,7 +42,7 @@ impl Class {
         }
     }
 
-    /// Where the record of a device has its `Supported` elements of this class.
+    /// The key under which a device's record stores its `Supported` elements for this class.
     pub(crate) fn supported_key(self) -> String {
         format!("supported {}", self.name())
     }
@@ -60,7 +60,7 @@ pub(crate) const USER_MAIL_TYPE: u8 = 12;
 /// A mailbox or a collection that the account may read.
 #[derive(Clone)]
 pub(crate) struct Folder {
-    /// It names the owner.
+    /// The folder's key in the store, which includes the owning account.
     pub(crate) key: MailboxKey,
     pub(crate) class: Class,
     pub(crate) rights: Rights,
@@ -164,7 +164,7 @@ impl Folder {
         self.key.mailbox
     }
 
-    /// The highest MODSEQ when it was read.
+    /// The highest MODSEQ of the folder when it was read.
     pub(crate) fn modseq(&self) -> u64 {
         let of_mailbox = self.mailbox.as_ref().map(|entry| entry.state.highest_modseq);
         of_mailbox
@@ -181,7 +181,7 @@ impl Folder {
         self.mailbox.as_ref()?.mailbox.special_use
     }
 
-    /// Whether it is a mailbox below that one.
+    /// Whether this folder is a mailbox below the mailbox `other`.
     pub(crate) fn is_below(&self, other: &Self) -> bool {
         let names = self.mailbox_name().zip(other.mailbox_name());
         self.key.account == other.key.account && names.is_some_and(|(name, other)| name.is_below(other))
@@ -191,7 +191,7 @@ impl Folder {
         format!("{}:{uid}", self.id())
     }
 
-    /// The UID in the id of one of its items.
+    /// Extracts the UID from the id of an item of this folder.
     pub(crate) fn uid(&self, item: &str) -> Option<u32> {
         let (folder, uid) = item.split_once(':')?;
         uid.parse().ok().filter(|_| folder.parse() == Ok(self.id()))
@@ -210,13 +210,13 @@ impl Client {
     }
 }
 
-/// All of these block.
+/// All methods in this block may wait for the disk.
 impl Client {
     pub(crate) fn folder(&self, reader: &Reader, id: &str) -> Result<Option<Folder>, Problem> {
         let Ok(id) = id.parse::<MailboxId>() else {
             return Ok(None);
         };
-        // The key does not prove who the owner is: accounts share partitions.
+        // Check the owner, too: the key does not prove it, because accounts share partitions.
         let own = mailbox::entry(reader.view, MailboxKey::new(self.tenant, self.account, id))?;
         if let Some(entry) = own.filter(|entry| entry.mailbox.owner == self.account) {
             return Ok(Folder::of_mailbox(self, entry, Rights::ALL));
@@ -264,7 +264,7 @@ impl Client {
             let Some(folder) = Folder::of_mailbox(self, entry, rights) else {
                 continue;
             };
-            // The levels above a mailbox need not exist. Those that are missing stay in its name.
+            // The parents of a mailbox need not exist. Missing levels stay part of the folder's display name.
             let mut levels = path.rmatch_indices(SEPARATOR).map(|(at, _)| path.split_at(at));
             let parent = levels.find_map(|(above, rest)| Some((*ids.get(&(owner, above.to_owned()))?, rest)));
             let name = match parent {
@@ -298,7 +298,7 @@ impl Client {
         Ok(listed)
     }
 
-    /// The name of a shared folder says whose it is.
+    /// The display name of a folder. For a shared folder it includes the owner.
     fn with_owner(&self, name: &str, owner: AccountId) -> String {
         let directory = self.site.logins.directory.snapshot();
         let address = directory.address(owner).filter(|_| owner != self.account);

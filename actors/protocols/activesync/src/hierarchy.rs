@@ -29,7 +29,7 @@ use crate::{
 
 /// The names of the two lists in the record of a device.
 const LISTS: [&str; 2] = ["folders", "folders before"];
-/// MS-ASCMD §2.2.3.177.3 to .6
+/// The status codes of the folder commands. MS-ASCMD §2.2.3.177.3 to .6
 const EXISTS: u8 = 2;
 const SPECIAL: u8 = 3;
 const NO_FOLDER: u8 = 4;
@@ -56,7 +56,7 @@ fn pack(known: &KnownFolders) -> Bytes {
         .collect()
 }
 
-/// Whether the folders are not those that the device was sent last.
+/// Whether the folders differ from the list that the device was sent last.
 pub(crate) fn has_changed(device: &Device, listed: &[ListedFolder]) -> bool {
     let now = pack(&listed.iter().map(fingerprint).collect());
     device.state.get(LISTS[0]).is_some_and(|known| *known != now)
@@ -118,7 +118,7 @@ pub(crate) async fn sync(client: &Client, request: &Element) -> Result<Element, 
             tags::Type.text(kind),
         ]));
     }
-    // Last, because a client also removes the children of a folder, and these may have another parent now.
+    // Deletions come last, because a client also removes the children of a folder, and these may have another parent now.
     let removed = old.keys().filter(|id| !new.contains_key(id));
     changes.extend(removed.map(|id| tags::Delete.with([tags::ServerId.text(id)])));
     changes.insert(0, tags::Count.text(changes.len()));
@@ -129,7 +129,7 @@ pub(crate) async fn sync(client: &Client, request: &Element) -> Result<Element, 
     ]))
 }
 
-/// A status, or an error of the server.
+/// The result of a folder command. The error is either an ActiveSync status or an error of the server.
 type FolderResult<T> = Result<T, Result<u8, Problem>>;
 
 fn refused(why: impl Into<ItemRefusal>) -> Result<u8, Problem> {
@@ -142,7 +142,8 @@ fn refused(why: impl Into<ItemRefusal>) -> Result<u8, Problem> {
     }
 }
 
-/// FolderCreate, FolderUpdate and FolderDelete. The new key stands for this change alone: FolderSync reports those of others.
+/// FolderCreate, FolderUpdate and FolderDelete. The new sync key covers only this change; FolderSync reports the changes of other
+/// clients.
 pub(crate) async fn change(client: &Client, request: &Element) -> Result<Element, Problem> {
     let Some(old) = known(client, request) else {
         return Ok(request.tag.with([tags::Status.text(BAD_KEY)]));
@@ -223,7 +224,7 @@ async fn create(
     listed: &[ListedFolder],
     known: &KnownFolders,
 ) -> FolderResult<MailboxId> {
-    // A folder that the device does not know yet is the one that it asks for.
+    // An existing folder that the device does not know yet is taken as the one that it asks for, as after a lost answer.
     let existing = |it: &ListedFolder| -> FolderResult<MailboxId> {
         if known.contains_key(&it.folder.id()) || it.folder.key.account != client.account {
             return Err(Ok(EXISTS));
@@ -345,7 +346,8 @@ async fn update(
     client.node.propose(rename).await.map(drop).map_err(refused)
 }
 
-/// A shared collection is only left. A mailbox is deleted with those below it, as the client does.
+/// Deletes a folder. For a collection that is shared with the user, only the user's share ends. A mailbox is deleted with its
+/// children, as the client does.
 async fn delete(client: &Client, listed: &[ListedFolder], it: &ListedFolder) -> FolderResult<Vec<MailboxId>> {
     if let Some(collection) = &it.folder.collection {
         return match client.user.delete_collection(collection).await {

@@ -38,7 +38,7 @@ pub(crate) fn render(
         _ => collections::render(client, reader, folder, uid, options),
     };
     match rendered {
-        // Otherwise the device would never get anything that follows it.
+        // A damaged item is skipped, or the device would never get the items after it.
         Err(why) if is_damage(&why) => {
             tracing::error!(target: "angarium::activesync", item = folder.item_id(uid), %why, "a damaged item is left out");
             Ok(None)
@@ -57,7 +57,7 @@ fn is_damage(problem: &Problem) -> bool {
     ) || matches!(error.downcast_ref(), Some(ReadError::Damaged(_)))
 }
 
-/// The commands for a step. Blocks.
+/// The Sync commands that send one step of changes to the device. Blocks.
 pub(crate) fn commands(
     client: &Client,
     reader: &Reader,
@@ -90,13 +90,13 @@ pub(crate) fn commands(
 #[derive(Default)]
 pub(crate) struct ClientChanges {
     pub(crate) responses: Vec<Element>,
-    /// The versions of items that it has because it wrote them.
+    /// The UID and MODSEQ of each item version that the client already has, because it wrote that version.
     pub(crate) own: Vec<(u32, u64)>,
-    /// What undoes refused changes on the device.
+    /// The steps that undo refused changes on the device, by UID.
     pub(crate) reverts: BTreeMap<u32, SyncStep>,
-    /// The ids in its Fetch commands.
+    /// The item ids in the client's Fetch commands.
     pub(crate) fetches: Vec<String>,
-    /// The UIDs that it has added.
+    /// The UIDs of the items that the client has added.
     pub(crate) added: Vec<u32>,
 }
 
@@ -125,7 +125,7 @@ impl CommandRunner<'_> {
                 (airsync::Change | airsync::Delete, None) => Err(ItemRefusal::NotFound),
                 _ => continue,
             };
-            // MS-ASCMD §2.2.3.177.17
+            // The status codes are those of Sync. MS-ASCMD §2.2.3.177.17
             let (status, written) = match result {
                 Ok(written) => (1, written),
                 Err(ItemRefusal::Invalid) => (6, None),
@@ -147,7 +147,7 @@ impl CommandRunner<'_> {
         Ok(self.done)
     }
 
-    /// Only Add has a response when it succeeds and there is nothing to tell.
+    /// Adds the response to a command. A successful command with nothing to report gets none, except Add.
     fn respond(&mut self, command: &Element, status: u8, written: Option<ItemWritten>) {
         let is_add = command.tag == airsync::Add;
         let id = written
@@ -166,7 +166,7 @@ impl CommandRunner<'_> {
         }
     }
 
-    /// The same when the request is repeated because its answer was lost.
+    /// A hash that identifies a command, and stays the same when the request is retried after a lost answer.
     fn hash(&self, part: &[u8]) -> [u8; 32] {
         let key = self.collection.text_of(airsync::SyncKey).unwrap_or_default();
         self.client.hash("item", &[key.as_bytes(), part])
@@ -185,7 +185,8 @@ impl CommandRunner<'_> {
         (modseq, uid) <= (self.state.modseq, self.state.after)
     }
 
-    /// Leaves a change out of the answer, unless the client has yet to get the item, or what another one changed before.
+    /// Notes the client's own change, so that it is not sent back. It is still sent if the client lacks the item, or an earlier
+    /// change by another client.
     fn record(&mut self, uid: u32, before: u64, after: u64) {
         let is_sent = self.has_got(uid, before) || self.done.own.contains(&(uid, before));
         if is_sent && uid < self.state.uid_next {
@@ -251,7 +252,8 @@ impl CommandRunner<'_> {
             && (command.has(email2::Send) || content.iter().any(|tag| data.has(*tag)))
         {
             self.require(REMOVE.with(Rights::INSERT))?;
-            // A message cannot change. The client gets the new one, and the removal of the old one, like those of others.
+            // A message cannot change, so an edit replaces the draft. The client is then sent the new message and the removal of
+            // the old one, like changes by other clients.
             let hash = self.hash(&activesync::wbxml::encode(command));
             return drafts::change(client, folder, uid, command, hash)
                 .await
@@ -285,7 +287,8 @@ impl CommandRunner<'_> {
         Ok(None)
     }
 
-    /// The message that the client means by a UID: if it has edited that draft and was not sent the new one, the new one.
+    /// The message that the client means by a UID. If the client has edited that draft and has not been sent the replacement yet,
+    /// this is the replacement.
     async fn meant_message(&self, uid: u32) -> Result<u32, Problem> {
         let successor = drafts::successor(self.client, self.folder, uid).await?;
         Ok(successor.filter(|new| *new >= self.state.uid_next).unwrap_or(uid))

@@ -82,7 +82,7 @@ enum CommandResult {
 /// What ActiveSync needs of the running server.
 #[derive(Clone)]
 pub struct ActiveSyncContext {
-    /// What is kept between requests.
+    /// The state that is kept in memory between requests.
     pub service: Arc<ActiveSyncService>,
     /// Collections, their items, and devices.
     pub groupware: Groupware,
@@ -104,7 +104,7 @@ impl Route for ActiveSyncContext {
 /// Answers a request with the [`ActiveSyncContext`] of the running server.
 ///
 /// # Errors
-/// Why it is refused.
+/// Fails with the reason why the request is refused.
 pub fn respond(site: &Site, request: Request) -> BoxFuture<'_, Result<Response, Problem>> {
     Box::pin(async {
         site.admin
@@ -120,7 +120,7 @@ fn answer<'a>(
     request: Request,
 ) -> BoxFuture<'a, Result<Response, Problem>> {
     let mark = request.waiting.clone();
-    // Boxed, so that the request and the work on it take no memory while it waits.
+    // Boxed, so that the request and the work on it take no memory while the request waits for changes.
     let (draining, begun) = (request.draining(), begin(context, site, request).boxed());
     Box::pin(async move {
         let (client, waiting) = match begun.await? {
@@ -136,7 +136,7 @@ fn answer<'a>(
     })
 }
 
-/// The request if it is to wait, else its response.
+/// Runs a request. Returns its response, or the request itself if it must wait for changes.
 async fn begin(
     context: &ActiveSyncContext,
     site: &Site,
@@ -323,7 +323,7 @@ fn of_sync(answer: SyncAnswer) -> CommandResult {
 /// The response to a request that has waited.
 async fn finish(client: &Client, sync: Option<SyncRequest>, end: WaitEnd) -> Result<Response, Problem> {
     let turn = client.service().turn(client.account).await?;
-    // The device learns nothing more, and its next request is refused.
+    // If the credential has been revoked meanwhile, the device learns of no changes, and its next request is refused.
     let end = if client.has_valid_credential() {
         end
     } else {
@@ -341,7 +341,7 @@ async fn finish(client: &Client, sync: Option<SyncRequest>, end: WaitEnd) -> Res
     response(client, result, turn)
 }
 
-/// The octets of a large response count until the client has read them.
+/// A response body whose size counts against the memory limit until the client has read it.
 struct CountedBody {
     octets: Vec<u8>,
     _permits: [OwnedSemaphorePermit; 2],

@@ -24,7 +24,7 @@ use crate::{
 /// How often flags are read again when another client has changed them meanwhile.
 const ATTEMPTS: usize = 5;
 
-/// Returns the MODSEQs of the message before and after.
+/// Changes the flags of a message. Returns the message's MODSEQ before and after.
 pub(crate) async fn change_flags(
     client: &Client,
     folder: &Folder,
@@ -67,14 +67,14 @@ pub(crate) async fn change_flags(
     Err(ItemRefusal::Conflict)
 }
 
-/// Only the owner of a mailbox trains its filter.
+/// Trains the spam filter with a user's action on a message. Only actions of the mailbox's owner count.
 async fn train_filter(client: &Client, action: Option<MailAction>, folder: &Folder, uid: u32) {
     if let Some(action) = action.filter(|_| folder.key.account == client.account) {
         spam::observe(&client.node, action, folder.key, [Uid::new(uid)].into_iter()).await;
     }
 }
 
-/// Returns the new UID, also if the device has asked for this move before.
+/// Moves a message, and returns its new UID. A retry of the same move returns the same UID.
 pub(crate) async fn move_once(
     client: &Client,
     from: &Folder,
@@ -99,7 +99,7 @@ fn new_uid(outcome: Outcome) -> Result<u32, ItemRefusal> {
         .ok_or(ItemRefusal::NotFound)
 }
 
-/// Returns the new UID.
+/// Moves a message to another mailbox, and returns its new UID.
 async fn move_message(
     client: &Client,
     id: CommandId,
@@ -148,7 +148,8 @@ pub(crate) async fn delete(
     }
 }
 
-/// Deletes messages, with the commands `also`. Once the first batch is committed, the server completes the rest.
+/// Deletes the messages of a folder, together with the commands in `also`. Once the first batch is committed, the server completes
+/// the rest.
 pub(crate) async fn empty(
     client: &Client,
     folder: &Folder,

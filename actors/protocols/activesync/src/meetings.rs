@@ -20,15 +20,15 @@ use crate::{
     proposals::Proposed,
 };
 
-/// `Request` elements in one command.
+/// The most `Request` elements in one command.
 const MAX_REQUESTS: usize = 100;
-/// Octets of a message in which its invitation is looked for.
+/// The most bytes of a message that are searched for its invitation.
 pub(crate) const MAX_MESSAGE: u64 = 32 << 20;
 const SUCCESS: u8 = 1;
 const INVALID_ITEM: u8 = 2;
 const MAILBOX_ERROR: u8 = 3;
 
-/// What a request answers.
+/// The invitation that a request responds to.
 enum Invited {
     ByMail(CalendarPart),
     /// The calendar, and the name and the content of the event.
@@ -74,7 +74,7 @@ pub(crate) async fn meeting_response(client: &Client, command: &Element) -> Resu
     Ok(meeting::MeetingResponse.with(results))
 }
 
-/// Returns the id of the event, unless it is declined.
+/// Responds to one invitation. Returns the id of the event, unless the invitation is declined.
 async fn answer(client: &Client, request: &Element) -> Result<Option<String>, GroupwareError> {
     let participation = match request.number(meeting::UserResponse) {
         Some(1_u8) => Participation::Accepted,
@@ -87,7 +87,7 @@ async fn answer(client: &Client, request: &Element) -> Result<Option<String>, Gr
         .user
         .read(move |reader| find(&asker, reader, &wanted))
         .await?;
-    // Before 16.0 the client mails the answer itself.
+    // Before ActiveSync 16.0, the client mails the reply itself.
     let reply = request
         .child(meeting::SendResponse)
         .filter(|_| client.version >= Version::V16_0);
@@ -118,7 +118,8 @@ async fn answer(client: &Client, request: &Element) -> Result<Option<String>, Gr
     };
     let user = &client.user;
     let answered = match invited {
-        // The answer confirms an update that was not entered, although the phone has not said why it was not.
+        // Responding also confirms an update that was not applied to the calendar, although the phone has shown no warning about
+        // why.
         Invited::ByMail(part) => {
             user.respond_to_mail_proposing(&part, rsvp, time, Consent::Unwarned)
                 .await?

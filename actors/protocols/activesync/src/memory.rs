@@ -13,18 +13,18 @@ use tokio::{
     time::Instant,
 };
 
-/// Devices of an account, as in the store.
+/// The most devices that are remembered for an account, which is also the store's limit.
 const MAX_DEVICES: usize = 30;
 /// A device is forgotten after two of the longest heartbeats.
 const KEPT: Duration = Duration::from_secs(2 * 3600);
-/// Requests of an account that are worked on, or whose large response is not read yet.
+/// The most requests of an account that are in progress, or whose large response is not read yet.
 const REQUESTS_PER_ACCOUNT: usize = 4;
-/// MiB of large requests and responses in memory.
+/// The most MiB of large requests and responses in memory.
 const LARGE_BODIES: usize = 512;
 
 /// What the requests of ActiveSync share.
 pub struct ActiveSyncService {
-    /// The most recently used device of an account is the last.
+    /// The remembered devices of each account. The most recently used device comes last.
     devices: Mutex<HashMap<AccountId, Vec<(Instant, DeviceMemory)>>>,
     turns: KeyedSemaphore<AccountId, REQUESTS_PER_ACCOUNT>,
     large_bodies: Arc<Semaphore>,
@@ -33,12 +33,13 @@ pub struct ActiveSyncService {
 #[derive(Default)]
 pub(crate) struct DeviceMemory {
     id: String,
-    /// What the last sync key of each folder says. Ping has no keys. With it, whether a Ping has reported a change since then.
+    /// For each folder, the state in its last sync key, and whether a Ping has reported a change since then. Ping needs this
+    /// because it carries no keys.
     pub(crate) states: HashMap<MailboxId, (SyncState, bool)>,
     /// The heartbeat and the folders of the last Ping.
     pub(crate) ping: (Option<Duration>, Vec<MailboxId>),
     pub(crate) sync: Option<SyncRequest>,
-    /// Ends the request that waits when it is dropped.
+    /// Dropping this sender ends the device's waiting request.
     pub(crate) waiting: Option<oneshot::Sender<()>>,
 }
 
@@ -53,7 +54,7 @@ pub(crate) struct SyncRequest {
 #[derive(Clone)]
 pub(crate) struct FolderRequest {
     pub(crate) id: String,
-    /// `None` when the answer had another one, of which it is not known whether the client has it.
+    /// The folder's sync key. `None` if the answer had a new key, which the client may or may not have received.
     pub(crate) key: Option<String>,
     pub(crate) get_changes: bool,
     pub(crate) window: usize,
@@ -99,7 +100,8 @@ impl ActiveSyncService {
         Ok(self.turns.of(account).acquire_owned().await?)
     }
 
-    /// Counts a body until the permit is dropped. Those below 1 MiB are bounded by the turns.
+    /// Counts a body against the memory limit until the permit is dropped. Bodies below 1 MiB are bounded by the limit on requests
+    /// for each account.
     pub(crate) fn reserve(&self, octets: usize) -> Result<OwnedSemaphorePermit, Problem> {
         let permit =
             Arc::clone(&self.large_bodies).try_acquire_many_owned((octets >> 20).min(LARGE_BODIES) as u32);

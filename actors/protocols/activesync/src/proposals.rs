@@ -16,7 +16,7 @@ use crate::{client::Client, collections::context};
 
 const DAY: i64 = 86_400;
 
-/// What becomes of the times in `SendResponse`.
+/// How the proposed times in `SendResponse` are passed on to the organizer.
 pub(crate) enum Proposed {
     Nothing,
     /// The organizer gets a COUNTER.
@@ -60,7 +60,7 @@ impl Proposed {
             ProposedTime::new(start, end)
         };
 
-        // The meeting's own time is no proposal, and must not cost the answer.
+        // The meeting's own time is no proposal. It is ignored, so that it does not make the response fail.
         if instance.is_none() && ProposedTime::of_message(event) == Some(time) {
             return Ok(Self::Nothing);
         }

@@ -10,7 +10,7 @@ use operation_schema::Problem;
 use crate::{client::Client, settings::describe_device};
 
 const POLICY_TYPE: &str = "MS-EAS-Provisioning-WBXML";
-/// MS-ASCMD §2.2.2
+/// The common status codes that concern provisioning. MS-ASCMD §2.2.2
 const BLOCKED: u8 = 129;
 const WIPE_REQUESTED: u8 = 140;
 const NOT_PROVISIONED: u8 = 142;
@@ -19,7 +19,7 @@ const BAD_POLICY_KEY: u8 = 144;
 /// The key of the policy when it is offered, or accepted. The policy never changes, so neither key is stored.
 fn policy_key(client: &Client, is_accepted: bool) -> u32 {
     let [a, b, c, d, ..] = client.hash("policy", &[&[is_accepted.into()]]);
-    // Not 0, and some clients read a signed number.
+    // The key must not be 0, and has only 31 bits, because some clients read it as a signed number.
     (u32::from_le_bytes([a, b, c, d]) >> 1).max(1)
 }
 
@@ -36,7 +36,7 @@ pub(crate) fn refusal(client: &Client, command: &str, key: Option<u32>) -> Optio
     }
 }
 
-/// MS-ASPROV §3.2.5.1
+/// Answers the command Provision. MS-ASPROV §3.2.5.1
 pub(crate) async fn respond(client: &Client, request: &Element) -> Result<Element, Problem> {
     let mut answer = tags::Provision.empty();
     if client.device.wipe.is_some() {

@@ -12,12 +12,12 @@ use operation_schema::Problem;
 
 use crate::client::Client;
 
-/// Results of a search, and `To` elements of a request.
+/// The most results of a search, and the most `To` elements in a request.
 const MAX_RECIPIENTS: usize = 100;
 /// Seconds for each digit of `MergedFreeBusy`.
 const SLOT: i64 = 1800;
 const SLOTS_PER_DAY: i64 = 48;
-/// The longest time that Exchange has ever answered for.
+/// The longest period for free/busy data, in seconds. It is the longest that Exchange has ever answered for.
 const MAX_AVAILABILITY: i64 = 62 * SLOTS_PER_DAY * SLOT;
 
 const SUCCESS: u8 = 1;
@@ -87,7 +87,7 @@ pub(crate) async fn resolve_recipients(client: &Client, request: &Element) -> Re
     if !(1..=MAX_RECIPIENTS).contains(&texts.len()) || range == Some(None) {
         return Ok(resolve::ResolveRecipients.with([resolve::Status.text(PROTOCOL_ERROR)]));
     }
-    // A whole address stands for itself.
+    // A complete email address is used as it is, without a search.
     let addresses = Vec::from_iter(texts.iter().map(|text| EmailAddress::parse_utf8(text).ok()));
     let names = texts
         .iter()
@@ -139,7 +139,7 @@ fn time_range(availability: &Element) -> Option<TimeRange> {
         .then_some(TimeRange { start, end })
 }
 
-/// An address of another tenant gets the same answer as any address elsewhere.
+/// Describes one recipient. An address of another tenant gets the same answer as any address elsewhere.
 async fn recipient(
     client: &Client,
     address: &EmailAddress,
@@ -179,7 +179,7 @@ async fn recipient(
     Ok(recipient)
 }
 
-/// A digit for each half hour: the highest of the periods in it. MS-ASCMD §2.2.3.107
+/// The value of `MergedFreeBusy`: a digit for each half hour, with the highest busy status in that half hour. MS-ASCMD §2.2.3.107
 fn merged(periods: &[BusyPeriod], range: TimeRange) -> String {
     let slots = |until: i64| usize::try_from((until - range.start + SLOT - 1) / SLOT).unwrap_or(0);
     let mut digits = vec!['0'; slots(range.end)];

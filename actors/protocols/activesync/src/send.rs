@@ -33,7 +33,7 @@ use crate::{
     proposals, undelivered,
 };
 
-/// MS-ASCMD §2.2.2
+/// The common status codes that concern sending. MS-ASCMD §2.2.2
 pub(crate) const INVALID_XML: u8 = 103;
 const INVALID_MIME: u8 = 107;
 const OVER_QUOTA: u8 = 113;
@@ -43,7 +43,7 @@ const SENT_BEFORE: u8 = 118;
 const NOT_SUBMITTED: u8 = 120;
 const NO_ITEM: u8 = 150;
 
-/// Success has no body.
+/// Sends the message of a request. A successful response has no body.
 pub(crate) async fn respond(client: &Client, request: Element) -> Result<Option<Element>, Problem> {
     let root = request.tag;
     let refusal = send(client, request).await?;
@@ -83,7 +83,7 @@ async fn send(client: &Client, request: Element) -> Result<Option<u8>, Problem> 
 /// A message that is ready to be sent.
 pub(crate) struct OutgoingMail {
     pub(crate) text: Vec<u8>,
-    /// What changes when the message is sent, such as the flags of its original.
+    /// Store commands that are committed with the message, for changes, such as the flags of its original.
     pub(crate) also: Vec<Command>,
     pub(crate) answered: AnsweredMail,
 }
@@ -152,7 +152,7 @@ fn with_original(request: &Element, text: &[u8], original: &mut OpenMail) -> Res
     let is_forwarded = request.tag == compose::SmartForward;
     let mut message = Composition::of(text);
     if text.is_empty() {
-        // From 16.0 a meeting request is forwarded without MIME.
+        // From ActiveSync 16.0 on, a meeting request is forwarded without MIME.
         let forwardees = request
             .inside(compose::Forwardees)
             .iter()
@@ -198,7 +198,7 @@ fn mark(folder: &Folder, uid: u32, is_forwarded: bool) -> Option<Command> {
     (folder.mailbox.is_some() && folder.rights.has(Rights::WRITE)).then_some(Command::ChangeFlags(change))
 }
 
-/// Sends a message, in one command with others. Returns the status if it is refused for good.
+/// Sends a message, in one commit with related changes. Returns the ActiveSync status if the message is refused permanently.
 pub(crate) async fn submit(
     client: &Client,
     id: CommandId,
@@ -227,7 +227,7 @@ pub(crate) async fn submit(
     let Err(problem) = Box::pin(send_to_accepted(client, message, answered)).await else {
         return Ok(None);
     };
-    // The client is only told a number.
+    // Log the reason, because the client is only told a status number.
     tracing::info!(target: "angarium::activesync", account = %client.address, %problem, "a message was not sent");
     match problem.kind {
         ProblemKind::TooLarge => Ok(Some(TOO_LARGE)),

@@ -25,7 +25,7 @@ const GROUPS: [(activesync::Tag, Audience); 3] = [
     (tags::AppliesToExternalKnown, Audience::Contacts),
     (tags::AppliesToExternalUnknown, Audience::Everybody),
 ];
-/// MS-ASCMD §2.2.3.177.15, §2.2.2
+/// The status codes of Settings. MS-ASCMD §2.2.3.177.15, §2.2.2
 const MALFORMED: u8 = 2;
 const UNAVAILABLE: u8 = 4;
 const INVALID: u8 = 5;
@@ -33,7 +33,7 @@ const NO_RIGHTS_MANAGEMENT: u8 = 168;
 
 pub(crate) async fn respond(client: &Client, request: &Element) -> Result<Element, Problem> {
     let mut answer = tags::Settings.with([tags::Status.text(1)]);
-    // One of each kind.
+    // At most five settings are read, which is one of each kind.
     for setting in request.children().iter().take(5) {
         let (status, found) = match (setting.tag, setting.child(tags::Get), setting.child(tags::Set)) {
             (tags::Oof, Some(get), _) => (1, Some(out_of_office(client, get).await?)),
@@ -53,7 +53,7 @@ pub(crate) async fn respond(client: &Client, request: &Element) -> Result<Elemen
     Ok(answer)
 }
 
-/// The telephone number and the IMEI are not kept.
+/// Stores what a device says about itself. The telephone number and the IMEI are not kept.
 pub(crate) async fn describe_device(client: &Client, set: &Element) -> Result<(), Problem> {
     let describe = |device: &mut Device| {
         device.name = fact(set.text_of(tags::FriendlyName).unwrap_or_default());
@@ -149,8 +149,8 @@ async fn set_out_of_office(client: &Client, set: &Element) -> Result<u8, Problem
     }
 }
 
-/// The groups that the request turns on, widest first, each with the text that it brings for it. A group that it leaves out is
-/// off. `None` if it turns colleagues off, whom every audience includes.
+/// The sender groups for which the request enables the out-of-office reply, widest first, each with its text. A group that is left
+/// out is off. `None` if the request disables the reply to colleagues, whom every audience includes.
 fn enabled_groups(set: &Element, old: Audience) -> Option<Vec<(Audience, Option<String>)>> {
     if !set.has(tags::OofMessage) {
         return Some(vec![(old, None)]);
@@ -183,8 +183,8 @@ fn reply_text(message: &Element) -> Option<String> {
     (!text.trim().is_empty()).then_some(text)
 }
 
-/// The account has one text. The widest group that is on and has a text decides the text and the audience, so that no text
-/// reaches more senders than it was written for. Neither do the stored text and subject.
+/// Builds the account's one out-of-office reply. The widest enabled group with a text decides the text and the audience, so that no
+/// text reaches more senders than it was written for. The same rule applies to the stored text and subject.
 fn vacation(set: &Element, old: MailRules, now: Timestamp) -> Option<(VacationReply, Audience)> {
     let old_audience = vacation_audience::get(&old);
     let (old_subject, old_text) = old.vacation.map(|old| (old.subject, old.text)).unzip();
@@ -214,8 +214,8 @@ fn vacation(set: &Element, old: MailRules, now: Timestamp) -> Option<(VacationRe
     Some((reply, audience))
 }
 
-/// Replies are sent on whole days. They get the offset from UTC at which the end is midnight, and a start in the future is moved
-/// to the nearest midnight.
+/// Sets the period of an out-of-office reply, which consists of whole days. The reply gets the UTC offset at which the end is
+/// midnight, and a start in the future is moved to the nearest midnight.
 fn set_days(reply: &mut VacationReply, start: Timestamp, end: Timestamp, now: Timestamp) {
     let end = end.as_secs().div_ceil(60) as i64 * 60;
     let offset = (DAY / 2 - end).rem_euclid(DAY) - DAY / 2;

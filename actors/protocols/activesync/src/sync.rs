@@ -19,13 +19,13 @@ use crate::{
     wait::{HEARTBEATS, MAX_FOLDERS},
 };
 
-/// Items of an answer.
+/// The most items in one answer.
 const MAX_WINDOW: usize = 100;
-/// Commands of a client in one request. Each is a commit.
+/// The most commands of a client in one request. Each is a commit.
 pub(crate) const MAX_COMMANDS: usize = 1000;
-/// An answer takes no further item when it has so many octets.
+/// Once an answer has this many bytes, no further item is added.
 const MAX_ANSWER: usize = 4 << 20;
-/// MS-ASCMD §2.2.3.177.17
+/// The status codes of Sync. MS-ASCMD §2.2.3.177.17
 const BAD_KEY: u8 = 3;
 const MALFORMED: u8 = 4;
 const NO_ITEM: u8 = 8;
@@ -51,7 +51,7 @@ pub(crate) fn refusal(status: u8, limit: Option<u64>) -> Element {
 
 pub(crate) async fn respond(client: &Client, body: Option<&Element>) -> Result<SyncAnswer, Problem> {
     let service = client.service();
-    // In a cluster, the request before may have gone to another node.
+    // In a cluster, the remembered request is not used, because the previous request may have gone to another node.
     let last = service.remember(client.account, &client.device.id, |it| it.sync.clone());
     match parse(body, last.filter(|_| client.node.cluster.is_none())) {
         Ok(request) => {
@@ -76,14 +76,14 @@ fn window(element: &Element) -> Option<usize> {
     })
 }
 
-/// There may be further options for text messages, which are not kept here.
+/// The `Options` of a collection. Further options for SMS messages are skipped, because this server stores none.
 fn options(collection: &Element) -> Option<SyncOptions> {
     let mut all = collection.all(airsync::Options);
     all.find(|options| options.text_of(airsync::Class) != Some("SMS"))
         .map(SyncOptions::parse)
 }
 
-/// An empty request repeats the last one, and a partial one changes it.
+/// Parses a Sync request. An empty request repeats the last one, and a partial one changes it.
 fn parse(body: Option<&Element>, last: Option<SyncRequest>) -> Result<SyncRequest, Element> {
     let repeated = airsync::Sync.with([airsync::Partial.empty()]);
     let body = body.unwrap_or(&repeated);
@@ -139,7 +139,7 @@ fn parse(body: Option<&Element>, last: Option<SyncRequest>) -> Result<SyncReques
     }
 }
 
-/// What is left of an answer.
+/// How many more items and bytes fit into an answer.
 #[derive(Clone, Copy)]
 struct AnswerSpace {
     items: usize,
@@ -149,11 +149,11 @@ struct AnswerSpace {
 /// The answer for one folder.
 struct FolderAnswer {
     element: Element,
-    /// Whether the client has a reason to get it at once.
+    /// Whether this folder's answer is a reason to respond at once instead of waiting.
     has_news: bool,
 }
 
-/// `collections` has the commands of the client.
+/// Runs a Sync. `collections` has the commands of the client.
 pub(crate) async fn run(
     client: &Client,
     mut request: SyncRequest,
@@ -271,7 +271,7 @@ async fn sync_folder(
     Ok(Some(answered).filter(is_new))
 }
 
-/// The key of a state, which Ping is to compare the folder with from now on.
+/// Makes the sync key for a state, and remembers the state, so that Ping compares the folder with it from now on.
 fn issue(client: &Client, folder: &Folder, state: &SyncState) -> Result<String, Problem> {
     client
         .service()
@@ -281,7 +281,8 @@ fn issue(client: &Client, folder: &Folder, state: &SyncState) -> Result<String, 
     Ok(folder.seal(client, state))
 }
 
-/// `Supported` comes only with the first key. A client sends the same for all folders of a class.
+/// Stores the `Supported` element, which comes only with the first sync key. A client sends the same element for all folders of a
+/// class.
 async fn keep_supported(client: &Client, class: Class, element: Option<&Element>) -> Result<(), Problem> {
     let supported = element.map_or(0, activesync::items::supported);
     if supported == client.supported(class) {
@@ -342,7 +343,8 @@ fn answer(
         },
     );
     for (uid, step) in &done.reverts {
-        // A key cannot say what is still to be undone, so the client must load the folder again.
+        // A sync key cannot record which refused changes are still to be undone. If they do not fit into this answer, the client
+        // must load the folder again.
         if space.octets == 0 {
             return Ok(head("0", &wanted.id, BAD_KEY));
         }
@@ -360,7 +362,8 @@ fn answer(
         } else {
             1
         };
-        // The client learns the id of what it has added from this answer, and may read the commands before that.
+        // An item that the client has just added is left for the next answer: the client learns its id from this answer's
+        // responses, and may read the commands first.
         if left < needed || space.octets == 0 || done.added.contains(&uid) {
             return Ok(false);
         }
@@ -404,7 +407,7 @@ pub(crate) fn estimate(client: &Client, reader: &Reader, request: &Element) -> R
             Some((folder, Some(mut state))) => {
                 state.options = options(collection).unwrap_or(state.options);
                 let (content, mut count) = (folder.open(client, reader)?, 0_u64);
-                // Twice, because the filter may still be on its way to another day.
+                // Two rounds, because the state may still be moving its date filter to an earlier target day.
                 for _ in 0..2 {
                     state.aim_at(folder.filter_start(client, &state));
                     state.advance(&content, &[], |_, _| {

@@ -24,20 +24,20 @@ use store::{
 
 use crate::client::Client;
 
-/// Recipients that a notice lists.
+/// The most recipients that a notice lists.
 const MAX_LISTED: usize = 100;
-/// Characters of an address, a reason or a subject in a notice.
+/// The most characters that a notice quotes of an address, a reason or a subject.
 const MAX_QUOTED: usize = 400;
 
-/// A notice whose text is written.
+/// A non-delivery notice whose text is stored, but which is not queued yet.
 pub(crate) struct Notice {
     /// Puts the notice into the queue.
     pub(crate) command: Command,
-    /// Must be kept until the store has answered the command.
+    /// Keeps the notice's text alive. It must not be dropped before the store has answered the command.
     _text: Arc<PendingBlob>,
 }
 
-/// The notice about a message that the other recipients get. Commit it together with that message.
+/// Prepares the notice for a message that only some recipients do not get. Commit it together with that message.
 pub(crate) async fn notice_of_some(
     client: &Client,
     original: &Headline,
@@ -103,7 +103,7 @@ async fn write(
         .await?;
 
     let mut spooled = node.generated_message(client.tenant, id, &text.sealed.blob);
-    // By this priority the spam filter knows a notice of the server.
+    // The spam filter recognises the server's own notices by this priority.
     spooled.priority = Priority::High;
     spooled.options.utf8 = client.address.needs_utf8();
     spooled.recipients.push(Addressee {

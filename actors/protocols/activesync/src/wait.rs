@@ -15,21 +15,21 @@ use tokio::{
 
 use crate::{client::Client, folders::Folder, hierarchy};
 
-/// Seconds that a request may wait.
+/// The range of heartbeat intervals, in seconds, for which a request may wait.
 pub(crate) const HEARTBEATS: RangeInclusive<u64> = 60..=3540;
-/// Folders of a Ping or a Sync.
+/// The most folders in a Ping or a Sync.
 pub(crate) const MAX_FOLDERS: usize = 200;
 
 /// Why a request waits no longer.
 pub(crate) enum WaitEnd {
-    /// There is something to send of these folders.
+    /// These folders have changes to send.
     Changed(Vec<MailboxId>),
     FoldersChanged,
     /// The time is over, or the client is to send a new request.
     Nothing,
 }
 
-/// The folders and the heartbeat of a Ping, with those of the last one for what it leaves out. MS-ASCMD §2.2.3.177.11
+/// The folders and the heartbeat of a Ping, with values that it leaves out taken from the previous Ping. MS-ASCMD §2.2.3.177.11
 pub(crate) fn parse_ping(
     client: &Client,
     body: Option<&Element>,
@@ -54,7 +54,7 @@ pub(crate) fn parse_ping(
     let (heartbeat, ids) = client
         .service()
         .remember(client.account, &client.device.id, |memory| {
-            // In a cluster, the request before may have gone to another node.
+            // In a cluster, the remembered Ping is not used, because the previous request may have gone to another node.
             let remembered = std::mem::take(&mut memory.ping);
             let (heartbeat, last) = match client.node.cluster {
                 None => remembered,
@@ -92,8 +92,7 @@ impl Wake for WakeSignal {
     }
 }
 
-/// Waits until the device has a reason to synchronise, or its credential has ended.
-/// This ends the request of the device that has waited so far.
+/// Waits until the device has a reason to synchronise, or its credential has ended. The device's previous waiting request is ended.
 pub(crate) async fn until_changed(
     client: &Client,
     ids: &[MailboxId],
@@ -105,7 +104,7 @@ pub(crate) async fn until_changed(
         .service()
         .remember(client.account, &client.device.id, |it| it.waiting = Some(waiting));
     let signal = Arc::<WakeSignal>::default();
-    // Before the first read, so that no change is missed.
+    // Start watching before the first read, so that no change is missed.
     let mut watch = client.context.mail.watchers.watch(Arc::clone(&signal).into());
     watch.set(
         ids.iter()
@@ -157,7 +156,7 @@ async fn check(client: &Client, ids: Vec<MailboxId>) -> Result<Option<WaitEnd>, 
     client.read(check).await
 }
 
-/// Whether a Sync with the last key would have commands. Without a key that is assumed. Blocks.
+/// Whether a Sync with the last key would have commands. If no key is remembered, changes are assumed. Blocks.
 fn has_news(client: &Client, reader: &Reader, folder: &Folder) -> Result<bool, Problem> {
     let (service, id) = (client.service(), folder.id());
     let known = service.remember(client.account, &client.device.id, |it| {
@@ -170,8 +169,8 @@ fn has_news(client: &Client, reader: &Reader, folder: &Folder) -> Result<bool, P
         return Ok(false);
     }
     let has_news = is_unknown || !state.advance(&folder.open(client, reader)?, &[], |_, _| Ok(false))?;
-    // The Sync that follows may go to another node, or not come at all, and Pings must wait nevertheless. They report a change
-    // twice before, because the first answer may have gone to a connection that was dead.
+    // The Sync that follows may go to another node, or not come at all, and Pings must go back to waiting nevertheless. Before
+    // that, a change is reported twice, because the first answer may have gone to a dead connection.
     let remembered = match has_news && was_reported && (is_unknown || client.node.cluster.is_some()) {
         true => (
             SyncState {

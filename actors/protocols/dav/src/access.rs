@@ -70,7 +70,8 @@ pub(crate) fn privileges(reader: DavReader<'_>, resource: &DavResource) -> Resul
         .collect())
 }
 
-/// Whether the user may use an account's outbox. Whoever can write to one of its calendars can also invite for it. RFC 6638 §6.2
+/// Whether the user may use an account's outbox. Whoever can write to one of the account's calendars can also invite on its behalf.
+/// RFC 6638 §6.2
 pub(crate) fn may_schedule_for(reader: DavReader<'_>, owner: AccountId) -> Result<bool> {
     let mut calendars = reader.readable(HomeKind::Calendars)?;
     Ok(calendars.any(|it| it.owner() == owner && it.kind == CollectionKind::Calendar && it.is_writable()))
@@ -91,7 +92,7 @@ pub(crate) fn supported() -> Xml {
     tree(DAV, "all")
 }
 
-/// The entries of `acl`, which only the owner sees. Those of an item are inherited.
+/// The entries of `acl`, which only the owner sees. An item inherits the entries of its collection.
 pub(crate) fn acl(session: &DavSession, resource: &DavResource) -> Option<Vec<Xml>> {
     if session.is_restricted() {
         return None;
@@ -207,7 +208,8 @@ pub(crate) fn first_calendar(collections: &[Collection], owner: AccountId) -> Op
     first.map(Collection::id)
 }
 
-/// Makes these accounts the user's delegates of a level: shares all its calendars with them, and no longer with former ones.
+/// Makes these accounts the user's delegates at an access level: shares all the user's calendars with them, and no longer with
+/// former delegates.
 pub(crate) async fn set_delegates(
     session: &DavSession,
     level: AccessLevel,

@@ -15,7 +15,7 @@ use crate::{
     session::DavSession,
 };
 
-/// A larger body is parsed on the thread pool.
+/// A request body with more bytes than this is parsed on the thread pool.
 const SMALL_BODY: usize = 8 << 10;
 
 pub(crate) struct DavCall {
@@ -47,7 +47,7 @@ impl DavCall {
         Ok(headers::depth(self.request.header("depth"), default)?)
     }
 
-    /// The root of the body, unless that is empty.
+    /// The root element of the request's XML body; `None` if the body is empty.
     pub(crate) async fn body(&mut self) -> Result<Option<Xml>> {
         let body = self.request.read(xml::MAX_SIZE).await?;
         match body.len() {

@@ -25,7 +25,7 @@ use crate::{
 const COMPONENTS: &str = "supported-calendar-component-set";
 pub(crate) const DEFAULT_CALENDAR: &str = "schedule-default-calendar-URL";
 
-/// What to store, or the outcome of each update if one is refused.
+/// Checks property updates. Returns what to store, or the outcome of each update if any of them is refused.
 async fn changes(
     call: &DavCall,
     updates: &[PropertyUpdate],

@@ -18,7 +18,7 @@ use crate::{
 
 const FAILED: DavError = DavError::Groupware(GroupwareError::ConditionFailed);
 
-/// A field that is not ASCII matches nothing, but must not count as absent.
+/// The value of a header field. A value that is not ASCII becomes empty: it matches nothing, but must not count as absent.
 fn field<'r>(request: &'r Request, name: &str) -> Option<&'r str> {
     let value = request.head.headers.get(name)?;
     Some(value.to_str().unwrap_or_default().trim())
@@ -54,7 +54,7 @@ pub(crate) async fn of_write(
         field(request, "if-match"),
         field(request, "if-schedule-tag-match"),
     );
-    // It may be the answer to an invitation, which can be merged. Any other write fails later.
+    // A write with an outdated ETag may be the reply to an invitation, which can be merged. Any other such write fails later.
     let superseded = if_match
         .and_then(|tag| tag.trim_matches('"').parse().ok())
         .filter(|etag| {
@@ -96,7 +96,7 @@ pub(crate) async fn of_write(
     })
 }
 
-/// The `If` field, if it holds.
+/// Parses the `If` header field, and fails unless its conditions hold.
 async fn if_header(session: &DavSession, request: &Request, resource: &DavResource) -> Result<IfHeader> {
     let Some(value) = field(request, "if") else {
         return Ok(IfHeader::default());

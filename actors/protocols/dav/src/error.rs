@@ -51,7 +51,8 @@ impl DavError {
         }
     }
 
-    /// `is_card`: the request is about an address book, whose conditions have their own namespace.
+    /// Builds the HTTP response for this error. `is_card` means that the request is about an address book, whose conditions have
+    /// their own namespace.
     pub(crate) fn response(self, is_card: bool) -> Result<Response, Problem> {
         let error = match self {
             Self::Condition(status, condition) => return Ok(xml(status, &element("error").with(*condition))),

@@ -87,7 +87,7 @@ pub(crate) fn get_file(user: &User, request: &Request, files: &Collection, item:
     Ok(download(response, &item.name, &tag))
 }
 
-/// RFC 6352 §5.1.1.1
+/// Whether an `Accept` field asks for vCard 4.0. RFC 6352 §5.1.1.1
 fn accepts_version_4(accept: &str) -> bool {
     accept
         .replace([' ', '"'], "")
@@ -106,7 +106,8 @@ impl DavReader<'_> {
     }
 }
 
-/// A browser must not show what a user has stored as a page, because it would have the origin of the console.
+/// Marks a response as a download. A browser must not show what a user has stored as a page, because it would have the origin of
+/// the console.
 fn download(mut response: Response, name: &str, tag: &str) -> Response {
     let name = path::encode(name).replace('@', "%40");
     http::set(
@@ -124,7 +125,7 @@ fn download(mut response: Response, name: &str, tag: &str) -> Response {
     response
 }
 
-/// Nor may a page load it as a script or style sheet, for which Content-Disposition does not count.
+/// Replaces a media type that a page could load as a script or style sheet. Content-Disposition does not prevent such loads.
 fn harmless(media_type: &str) -> &str {
     const PASSIVE: [&str; 7] = [
         "image/",
@@ -145,7 +146,7 @@ fn harmless(media_type: &str) -> &str {
 }
 
 fn file(user: &User, request: &Request, files: &Collection, item: &Item, tag: &str) -> Result<Response> {
-    // A date in If-Range is too coarse to prove that the file is the same.
+    // Only an ETag counts in If-Range: a date is too coarse to prove that the file is unchanged.
     let is_same = request.header("if-range").is_none_or(|it| it == tag);
     let (status, range) = match headers::range(request.header("range").filter(|_| is_same), item.size) {
         ByteRange::Whole => (StatusCode::OK, 0..item.size),
@@ -172,7 +173,7 @@ fn file(user: &User, request: &Request, files: &Collection, item: &Item, tag: &s
     Ok(response)
 }
 
-/// A calendar to subscribe to. A public one has neither attendees nor alarms.
+/// Sends a whole calendar as one iCalendar file, for subscribers. A public calendar has neither attendees nor alarms.
 pub(crate) async fn calendar(
     session: &DavSession,
     request: &Request,
@@ -231,7 +232,7 @@ fn append(object: Component, is_public: bool, zones: &mut HashSet<String>, out: 
             component.remove(calendar::UNREADABLE);
             component.components.retain(|it| it.name() != "VALARM");
         }
-        // The octets are the client's, whose lines may end with LF alone.
+        // The stored text is as the client sent it, so its lines may end with LF alone. Send CRLF.
         out.extend(component.to_text().lines().flat_map(|line| [line, "\r\n"]));
     }
 }

@@ -32,7 +32,7 @@ pub(crate) async fn put(mut call: DavCall) -> Result<Response> {
         ResourceKind::Nothing => return Err(GroupwareError::NoParent.into()),
         _ => return Err(DavError::WrongMethod),
     };
-    // The part would be stored as the whole. RFC 9110 §14.5
+    // Refuse a partial PUT: the part would be stored as the whole file. RFC 9110 §14.5
     if call.request.head.headers.contains_key("content-range") {
         return Err(Malformed("PUT cannot have a Content-Range").into());
     }
@@ -74,14 +74,15 @@ pub(crate) async fn put(mut call: DavCall) -> Result<Response> {
     if modified.is_some() {
         http::set(&mut response, OWN_DATE, "accepted");
     }
-    // Without an ETag the client fetches what was stored. RFC 4791 §5.3.4
+    // Send the ETag only if the item was stored unchanged. Without an ETag, the client fetches the stored version. RFC 4791 §5.3.4
     if written.is_verbatim {
         http::set(&mut response, ETAG, &format!("\"{}\"", written.etag));
     }
     Ok(response)
 }
 
-/// The app sends every file as plain bytes, and so do many clients. Then the name says more.
+/// The media type of an uploaded file. Our web app and many clients send `application/octet-stream` for every file; the type is
+/// then taken from the file name.
 fn media_type<'t>(given: Option<&'t str>, path: &str) -> &'t str {
     const BYTES: &str = "application/octet-stream";
     match given {
@@ -109,7 +110,7 @@ pub(crate) async fn delete(call: DavCall) -> Result<Response> {
     }
     let removed = match &call.resource.kind {
         ResourceKind::Item(collection, _) => user.remove(collection, &call.resource.path, options).await,
-        // RFC 6638 §4.3.1.1
+        // The default calendar cannot be deleted. RFC 6638 §4.3.1.1
         ResourceKind::Collection(it)
             if it.kind == CollectionKind::Calendar && it.is_default() && it.owner() == user.account =>
         {

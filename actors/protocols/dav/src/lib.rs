@@ -81,14 +81,14 @@ impl Route for DavContext {
 /// Answers a request with the [`DavContext`] of the running server.
 ///
 /// # Errors
-/// Why it is refused, unless WebDAV has a response of its own for that.
+/// Fails with the reason for refusing the request, unless WebDAV defines its own response for that reason.
 pub async fn respond(site: &Site, request: Request) -> Result<Response, Problem> {
     site.admin.service::<DavContext>()?.respond(site, request).await
 }
 
 async fn route(groupware: &Groupware, site: &Site, request: Request) -> Result<Response> {
     let path = request.head.uri.path();
-    // RFC 6764 §5
+    // The well-known URLs redirect to the DAV root. RFC 6764 §5
     if WELL_KNOWN.contains(&path.trim_end_matches('/')) {
         let mut response = http::empty(StatusCode::MOVED_PERMANENTLY);
         http::set(&mut response, LOCATION, "/dav/");
@@ -97,7 +97,7 @@ async fn route(groupware: &Groupware, site: &Site, request: Request) -> Result<R
 
     if let Some(link) = path.strip_prefix("/dav/public/").filter(|_| request.is_read()) {
         http_listener::login::ready(site).await?;
-        // A subscriber would take 404 for the end of the link.
+        // Wait for the directory to load: a subscriber would take a 404 to mean that the link is gone for good.
         groupware
             .directory
             .wait_for(None, directory::LOADING_LIMIT)
@@ -133,7 +133,7 @@ async fn route(groupware: &Groupware, site: &Site, request: Request) -> Result<R
         Err(DavError::WrongMethod) => DavError::WrongMethod.response(false)?,
         other => other?,
     };
-    // Apple's clients also take the classes from the answers to PROPFIND.
+    // Apple's clients also read the compliance classes (the header `DAV`) from the answers to PROPFIND.
     http::set(&mut response, ALLOW, methods);
     http::set(&mut response, "dav", classes);
     Ok(response)

@@ -123,7 +123,7 @@ fn new_lock(call: &DavCall, info: &LockInfo, expires: Timestamp) -> Result<FileL
     })
 }
 
-/// The lock to refresh.
+/// Finds the lock that a refresh request names by its token.
 async fn submitted(call: &DavCall, files: &Collection, tokens: Vec<String>) -> Result<FileLock> {
     let files = files.clone();
     let locks = call

@@ -11,7 +11,7 @@ use message::AccountId;
 use operation_schema::Problem;
 use store::record::directory::Protocol;
 
-/// What a credential must stay good for while a transfer runs, and while a push subscription exists.
+/// The purpose for which a credential must stay valid while a transfer runs, and while a push subscription exists.
 pub(crate) const PURPOSE: Purpose = Purpose::Live(Protocol::Dav);
 
 /// The credential of an account, or the response that refuses the request.
@@ -19,11 +19,12 @@ pub(crate) async fn credential(site: &Site, request: &Request) -> Result<Credent
     if !is_from_app(request) {
         return login::basic_credential(site, request, Protocol::Dav).await;
     }
-    // Without a challenge, for which the browser would show its dialog.
+    // The refusal has no Basic challenge, because the browser would show its login dialog.
     of_session(site, request).await.map_err(|why| http::problem(&why))
 }
 
-/// A page that is still open after a logout has no cookie, but the browser says where its requests come from.
+/// Whether a request comes from our web app. A page that is still open after a logout has no cookie, but the browser says where its
+/// requests come from.
 fn is_from_app(request: &Request) -> bool {
     request.head.uri.path().starts_with("/dav/files/")
         && !request.head.headers.contains_key(AUTHORIZATION)

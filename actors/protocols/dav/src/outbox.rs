@@ -15,10 +15,10 @@ use crate::{
     session::DavSession,
 };
 
-/// Attendees in one request, and the octets of the answer after which the others are not looked up.
+/// The most attendees in one request, and the size of the answer in bytes after which further attendees are not looked up.
 const MAX_RECIPIENTS: usize = 100;
 const MAX_ANSWER: usize = 4 << 20;
-/// Octets of UID and ORGANIZER, which are repeated for each attendee.
+/// The most bytes of UID and ORGANIZER, which are repeated for each attendee.
 const MAX_REPEATED: usize = 2048;
 
 struct BusyRequest {

@@ -20,16 +20,16 @@ use crate::{
     session::{DavReader, DavSession},
 };
 
-/// A page ends with the first resource after so many octets, or so much time.
+/// A page ends with the first resource after this many bytes, or after this time.
 const PAGE_SIZE: usize = 256 << 10;
 const PAGE_TIME: Duration = Duration::from_millis(100);
-/// A report is truncated after so much work.
+/// A report is truncated when its pages have taken this long in total.
 const TOTAL_TIME: Duration = Duration::from_secs(20);
 
 pub(crate) struct AnswerPage {
     pub(crate) text: String,
     began: Instant,
-    /// The time of the pages before.
+    /// The time spent on the earlier pages.
     spent: Duration,
 }
 
@@ -59,14 +59,14 @@ impl AnswerPage {
         PageEnd::Done
     }
 
-    /// Ends a multistatus that lacks results.
+    /// Ends a multistatus, and marks it as truncated.
     pub(crate) fn truncate(&mut self, url: &str, sync_token: Option<String>) -> PageEnd {
         self.add(&multistatus::truncated(url.to_owned()));
         self.end(sync_token)
     }
 }
 
-/// Writes the pages of an answer. It must make progress on each, even on one that is full.
+/// Writes the pages of an answer. It must make progress on each page, even on a page that is already full.
 pub(crate) trait PageWriter:
     FnMut(DavReader<'_>, &mut AnswerPage) -> Result<PageEnd> + Send + 'static
 {
@@ -80,7 +80,7 @@ pub(crate) async fn multistatus(session: &DavSession, fill: impl PageWriter) -> 
     Ok(response)
 }
 
-/// An error on the first page is that of the request. A later one aborts the response.
+/// Sends an answer page by page. An error on the first page becomes the request's error. A later error aborts the response.
 pub(crate) async fn respond(
     session: &DavSession,
     media_type: &str,
@@ -109,7 +109,7 @@ pub(crate) async fn respond(
     ))
 }
 
-/// What makes the remaining pages, and the time spent so far.
+/// The writer of the remaining pages, and the time spent so far.
 type Rest = (Box<dyn PageWriter>, Duration);
 
 async fn next(session: &DavSession, text: String, (mut fill, spent): Rest) -> Result<(Bytes, Option<Rest>)> {

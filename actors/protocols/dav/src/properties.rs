@@ -88,7 +88,7 @@ impl PropertyRequest {
         })
     }
 
-    /// Those that it has, and the names of those that it lacks.
+    /// The requested properties that a resource has, and the names of those that it lacks.
     fn properties(&self, subject: &PropertySubject<'_>) -> Result<(Vec<Xml>, Vec<Xml>)> {
         let (mut found, named) = match &self.wanted {
             WantedProperties::Only(names) => (Vec::new(), &names[..]),
@@ -110,7 +110,7 @@ impl PropertyRequest {
     }
 }
 
-/// The `response` for an event that has too many instances to be examined. Other errors are those of the request.
+/// The `response` for an event that has too many instances to be examined. Any other error fails the whole request.
 pub(crate) fn error_response(url: String, error: DavError) -> Result<Xml> {
     let DavError::Groupware(GroupwareError::Invalid(why)) = error else {
         return Err(error);
@@ -146,7 +146,7 @@ fn all(subject: &PropertySubject<'_>, is_chosen: fn(&LiveProperty) -> bool) -> R
 /// The key and the value to store for an update, or why it is refused.
 pub(crate) fn change(update: &PropertyUpdate) -> Result<(String, Option<String>), DavStatus> {
     let property = (!update.is_removal).then_some(&update.property);
-    // So rclone changes the date of a file without uploading it.
+    // rclone sets `lastmodified` to change the date of a file without uploading it.
     if update.property.is(DAV, "lastmodified") {
         let time = property
             .map(|it| unix_time(&it.text()).ok_or(DavStatus::Conflict))

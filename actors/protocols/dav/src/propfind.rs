@@ -22,7 +22,7 @@ struct MemberListing {
     parent: DavResource,
     /// How many of the members that are not items have been listed.
     listed: usize,
-    /// The last item.
+    /// The last item that was listed, after which the listing continues.
     after: Option<(Uid, String)>,
 }
 
@@ -37,7 +37,7 @@ pub(crate) async fn propfind(mut call: DavCall) -> Result<Response> {
     let is_for_push =
         matches!(&wanted, WantedProperties::Only(names) if names.iter().any(|it| it.is(PUSH, "transports")));
     let mut requested = PropertyRequest::new(wanted, DataForm::default());
-    // Without the key, a client does not try to subscribe.
+    // Restricted tokens get no push key. Without the key, a client does not try to subscribe.
     if is_for_push && !call.session.is_restricted() {
         let user = &call.session.user;
         requested.vapid_key = Some(

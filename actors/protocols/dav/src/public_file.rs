@@ -10,7 +10,7 @@ use crate::{
     get::get_file,
 };
 
-/// `link` is the URL from the address on.
+/// Sends a publicly linked file. `link` is the part of the URL that begins with the address.
 pub(crate) async fn get(groupware: &Groupware, request: &Request, link: &str) -> Result<Response> {
     let segments = path::segments(&format!("/{link}")).unwrap_or_default();
     let [address, secret, names @ ..] = segments.as_slice() else {

@@ -35,7 +35,7 @@ use crate::{
 /// The start of the URL with which a client ends a subscription.
 pub(crate) const REGISTRATIONS: &str = "/dav/push/";
 
-/// Subscriptions to one collection: of one account, whose oldest is then replaced, and of all.
+/// The most push subscriptions to one collection: for one account, whose oldest is then replaced, and in total.
 const MAX_OF_ACCOUNT: usize = 8;
 const MAX_SUBSCRIPTIONS: usize = 100;
 

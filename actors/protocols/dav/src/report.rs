@@ -130,7 +130,7 @@ fn stored_zone(resource: &DavResource) -> Option<&str> {
     resource.collection()?.property(TIME_ZONE)
 }
 
-/// Each response has the URL as the client wrote it, because clients compare them as text.
+/// Writes the answer to a multiget report. Each response has the URL as the client wrote it, because clients compare URLs as text.
 fn multiget(requested: PropertyRequest, parent: DavResource, urls: Vec<String>) -> impl PageWriter {
     let (mut urls, names) = (urls.into_iter(), path::segments(&parent.url).unwrap_or_default());
     move |reader: DavReader<'_>, page: &mut AnswerPage| {

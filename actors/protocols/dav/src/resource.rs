@@ -32,9 +32,9 @@ pub(crate) enum HomeKind {
 
 #[derive(Clone)]
 pub(crate) struct DavResource {
-    /// As the client has named it. That of a collection ends with `/`.
+    /// The URL as the client has written it. The URL of a collection ends with `/`.
     pub(crate) url: String,
-    /// Its path in its collection; empty for all but items.
+    /// The item's path within its collection; empty for resources that are not items.
     pub(crate) path: String,
     pub(crate) kind: ResourceKind,
 }
@@ -47,7 +47,7 @@ pub(crate) enum ResourceKind {
     Proxy(AccountId, AccessLevel),
     /// The parent of all homes of a kind.
     Homes(HomeKind),
-    /// Not of files, whose home is their collection.
+    /// An account's home for calendars or contacts. Files have no such home, because their home is the collection itself.
     Home(HomeKind, AccountId),
     Inbox(AccountId),
     Outbox(AccountId),
@@ -110,7 +110,7 @@ impl DavResource {
         )
     }
 
-    /// The collection that it is, or is in.
+    /// The collection that this resource is, or that contains it.
     pub(crate) const fn collection(&self) -> Option<&Arc<Collection>> {
         match &self.kind {
             ResourceKind::Collection(it) | ResourceKind::Item(it, _) | ResourceKind::NoItem(it) => Some(it),
@@ -118,18 +118,18 @@ impl DavResource {
         }
     }
 
-    /// The same, if it is one of files.
+    /// Like [`Self::collection`], but only if that is a collection of files.
     pub(crate) fn files(&self) -> Option<&Arc<Collection>> {
         self.collection().filter(|it| it.kind == CollectionKind::Files)
     }
 
-    /// The collection that it is, if that is of this kind.
+    /// This resource as a collection, if it is one and belongs in this kind of home.
     pub(crate) fn collection_in(&self, home: HomeKind) -> Option<&Arc<Collection>> {
         let collection = self.collection().filter(|_| self.path.is_empty());
         collection.filter(|it| HomeKind::of(it) == home)
     }
 
-    /// The calendar or address book that it is.
+    /// This resource as a calendar or address book, if it is one. Only these can be synchronised.
     pub(crate) fn synchronized(&self) -> Option<&Arc<Collection>> {
         let calendar = self.collection_in(HomeKind::Calendars);
         calendar.or_else(|| self.collection_in(HomeKind::Contacts))
@@ -153,7 +153,7 @@ impl DavResource {
         self.item().filter(|item| !item.is_folder)
     }
 
-    /// With its quotes.
+    /// The resource's ETag, with its quotes.
     pub(crate) fn entity_tag(&self) -> Option<String> {
         self.document().map(|item| format!("\"{}\"", item.etag))
     }
@@ -170,7 +170,8 @@ impl DavResource {
     }
 }
 
-/// The id makes it invalid for any other collection, also for a later one of the same name.
+/// The sync token for a position in a collection. It contains the collection's id, so it is invalid for any other collection, even
+/// a later one of the same name.
 pub(crate) fn sync_token(collection: &Collection, point: SyncPoint) -> String {
     format!("urn:angarium:sync:{}:{point}", collection.id())
 }
@@ -182,7 +183,7 @@ pub(crate) fn sync_point(collection: &Collection, token: &str) -> Result<SyncPoi
         .ok_or(GroupwareError::InvalidToken)?)
 }
 
-/// Whether a collection cannot have this name.
+/// Whether a name is reserved for shared collections (`OWNER~COLLECTION`), so that a new collection cannot have it.
 pub(crate) fn is_reserved(name: &str) -> bool {
     name.contains('@') && name.contains('~')
 }

@@ -31,7 +31,7 @@ pub(crate) fn require_unrestricted(user: &User) -> Result<()> {
     Ok(())
 }
 
-/// Leaves out new collections, locks, sharing and push.
+/// Refuses the methods for new collections, locks, sharing and push, if the password is restricted.
 pub(crate) fn check_method(call: &DavCall) -> Result<()> {
     match call.request.head.method.as_str() {
         // PROPPATCH refuses each property by itself, which is the answer that clients expect.
@@ -43,7 +43,7 @@ pub(crate) fn check_method(call: &DavCall) -> Result<()> {
     }
 }
 
-/// Leaves out the search for people, which would list the accounts of the tenant.
+/// Refuses a restricted password the search for people, which would list the accounts of the tenant.
 pub(crate) fn check_report(session: &DavSession, report: &DavReport) -> Result<()> {
     match report {
         DavReport::Query(..)

@@ -62,7 +62,7 @@ impl DavSession {
         (self.directory.tenant(account) == Some(self.user.tenant)).then_some(account)
     }
 
-    /// Empty if the account has just been removed.
+    /// The address of an account; empty if the account has just been removed.
     pub(crate) fn address(&self, account: AccountId) -> String {
         let address = self.directory.address(account);
         address.map(ToString::to_string).unwrap_or_default()

@@ -32,10 +32,10 @@ use tokio::sync::{Mutex, watch};
 /// The media type of JSON.
 pub const JSON: &str = "application/json";
 const EVENT_STREAM: &str = "text/event-stream";
-/// Chooses one of the sessions of a browser, at any path.
+/// The query parameter that chooses one of a browser's sessions. It works at any path.
 pub(crate) const SLOT_PARAMETER: &str = "slot";
 
-/// A request.
+/// An HTTP request, as a handler gets it.
 pub struct Request {
     /// Method, URI and header fields.
     pub head: Parts,
@@ -47,16 +47,16 @@ pub struct Request {
     pub is_secure: bool,
     /// Becomes true when the connection is to end.
     pub(crate) is_draining: watch::Receiver<bool>,
-    /// For a handler that may wait for minutes.
+    /// A handler that may wait for minutes (long polling) sets this mark.
     pub waiting: WaitingMark,
 }
 
-/// Says that a request waits for news. If its client leaves, the connection does not count as failed.
+/// Marks a request as long-polling. If its client leaves, the connection does not count as failed.
 #[derive(Clone, Default)]
 pub struct WaitingMark(Arc<AtomicBool>);
 
 impl WaitingMark {
-    /// Sets it, until the next request.
+    /// Sets the mark. It stays set until the connection's next request.
     pub fn set(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -115,7 +115,7 @@ impl Request {
     /// Checks the media type of the body.
     ///
     /// # Errors
-    /// When it is another.
+    /// Fails if the body has another media type.
     pub fn require_type(&self, wanted: &str) -> Result<(), Problem> {
         let given = self.header("content-type").and_then(|it| it.split(';').next());
         if given.is_some_and(|given| given.trim().eq_ignore_ascii_case(wanted)) {
@@ -134,7 +134,7 @@ impl Request {
     /// Reads the body.
     ///
     /// # Errors
-    /// When it has more than `limit` bytes, or is incomplete.
+    /// Fails if the body has more than `limit` bytes, or is incomplete.
     pub async fn read(&mut self, limit: usize) -> Result<Bytes, Problem> {
         let too_large = || {
             Problem::new(
@@ -182,7 +182,7 @@ pub fn streamed(content_type: &str, body: ByteStream) -> Response {
     response
 }
 
-/// A download. Its content comes from strangers: a browser saves it, and runs nothing in it.
+/// The response for a download. Its content is untrusted, so the headers make a browser save it and run nothing in it.
 #[must_use]
 pub fn file(download: Download) -> Response {
     let mut response = streamed(&download.content_type, download.content);
@@ -213,7 +213,7 @@ pub fn json(value: &Value) -> Response {
 #[must_use]
 pub fn event_stream(events: ByteStream) -> Response {
     let mut response = streamed(EVENT_STREAM, events);
-    // nginx would collect the events otherwise.
+    // Without this header, nginx would buffer the events.
     set(&mut response, "x-accel-buffering", "no");
     response
 }
@@ -225,7 +225,7 @@ pub fn set(response: &mut Response, name: impl IntoHeaderName, value: &str) {
     }
 }
 
-/// The error for a field of a request. `why` continues a sentence that begins with its name.
+/// The error for a field of a request. `why` continues a sentence that begins with the field's name.
 #[must_use]
 pub fn invalid(name: &str, why: &str) -> Problem {
     Problem::usage(format!("{name} {why}")).in_field(name)
@@ -237,7 +237,7 @@ pub fn problem(problem: &Problem) -> Response {
     problem_with(problem, None)
 }
 
-/// The body of that response.
+/// The JSON body of an error response (RFC 9457).
 #[must_use]
 pub fn problem_details(problem: &Problem) -> Value {
     let (status, name) = classify(problem);

@@ -1,8 +1,8 @@
-//! The web listener, on which REST, JMAP, DAV, ActiveSync and the pages stand. It knows none of them.
+//! The web listener, on which REST, JMAP, DAV, ActiveSync and the pages are built. This crate depends on none of them.
 //!
-//! [`listener`] runs connections, and passes each [`http::Request`] to the [`router`], which has a route for each protocol.
-//! What they share: [`login`] (passwords, sessions and tokens), [`request_limits`], [`mail_access`] (the audit of it),
-//! [`websocket`], [`streams`] for what outlasts a request, and [`push`] for clients that are not connected.
+//! [`listener`] runs connections, and passes each [`http::Request`] to the [`router`], which has a route for each protocol. What
+//! they share: [`login`] (passwords, sessions and tokens), [`request_limits`], [`mail_access`] (the audit of access to other
+//! people's mail), [`websocket`], [`streams`] for what outlasts a request, and [`push`] for clients that are not connected.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -22,7 +22,8 @@ use config::Config;
 use connection::sasl::Logins;
 use runtime::admin::{AdminContext, Registered};
 
-/// What the handlers of a listener use. A reload makes a new one; what must outlast that belongs to the context of its protocol.
+/// What the handlers of a listener use. A reload makes a new `Site`; state that must outlast a reload belongs to the context of its
+/// protocol.
 #[derive(Clone)]
 pub struct Site {
     /// The context of operations, with the services of the running server.

@@ -40,7 +40,7 @@ pub const REFUSALS: RefusalReplies = RefusalReplies {
 
 /// What the connections of a listener share.
 pub struct WebListener {
-    /// Replaced at a reload, also for the next request of an open connection.
+    /// The handlers' context. A reload replaces it, also for the next request of an open connection.
     pub site: ArcSwap<Site>,
     /// Answers the requests.
     pub router: Router,
@@ -51,7 +51,7 @@ pub struct WebListener {
 }
 
 impl WebListener {
-    /// The function for the acceptor.
+    /// Makes the callback that the acceptor calls for each new connection.
     #[must_use]
     pub fn connect(self: Arc<Self>, security: Security) -> Connect {
         Arc::new(move |socket, peer, address_permit| {
@@ -70,14 +70,14 @@ impl WebListener {
                 transport::run(socket, state, actor).await;
                 drop((permit, address_permit));
             };
-            // If this fails because the supervisor is shutting down, the socket is closed.
+            // If starting fails because the supervisor is shutting down, the socket is closed.
             drop(reservation.start_with(id.to_string(), move |_: &Settings| Arc::clone(&args), task));
             Ok(())
         })
     }
 }
 
-/// What its task sends it.
+/// Messages to a [`WebConnection`], from its own task.
 pub enum Msg {
     /// A handler has panicked with this message. The reply is dropped.
     Panicked(String, Reply<()>),
@@ -85,10 +85,10 @@ pub enum Msg {
     Detach(Reply<()>),
 }
 
-/// The actor.
+/// The actor of one web connection. It exists to report the panics of handlers as crashes.
 pub struct WebConnection;
 
-/// What it shares with its task.
+/// The state that a [`WebConnection`] shares with its task.
 pub struct State {
     listener: Arc<WebListener>,
     security: Security,

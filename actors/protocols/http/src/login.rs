@@ -47,7 +47,8 @@ const RETRY: Duration = Duration::from_secs(60);
 /// The token or session of a request. It reads only memory.
 ///
 /// # Errors
-/// When there is no valid one, the token is restricted, or another site has made the browser send the request.
+/// Fails if the request has no valid token or session, the token is restricted, or another site has made the browser send the
+/// request.
 pub fn authenticate(site: &Site, request: &Request) -> Result<Credential, Problem> {
     authenticate_with(Credential::verify, site, request)
 }
@@ -55,14 +56,15 @@ pub fn authenticate(site: &Site, request: &Request) -> Result<Credential, Proble
 /// Like [`authenticate`], but also takes restricted tokens. The caller must keep to [`Credential::access`].
 ///
 /// # Errors
-/// When there is no valid token or session, or it is not one for this entrance.
+/// Fails if there is no valid token or session, or this entrance does not accept it.
 pub fn authenticate_at(entrance: Entrance, site: &Site, request: &Request) -> Result<Credential, Problem> {
     let credential = presented(Credential::verify, site, request)?;
     entrance.admit(&credential)?;
     Ok(credential)
 }
 
-/// Like [`authenticate`], for what a session may do while it is overdue with a required second factor: describe itself, and set one up.
+/// Like [`authenticate`], but also accepts a session that is overdue in setting up a required second factor. Such a session may
+/// only describe itself and set up the factor.
 fn authenticate_for_setup(site: &Site, request: &Request) -> Result<Credential, Problem> {
     authenticate_with(Credential::verify_for_setup, site, request)
 }
@@ -144,7 +146,8 @@ fn verify(
     )
 }
 
-/// An unknown cookie is not an offence: browsers keep sending those of ended sessions.
+/// Verifies the secret of a session cookie. An unknown cookie does not count towards a ban, because browsers keep sending the
+/// cookies of ended sessions.
 fn session(
     verifier: Verifier,
     site: &Site,
@@ -155,12 +158,13 @@ fn session(
         .ok_or_else(|| Problem::unauthorized("the session has ended; log in again"))
 }
 
-/// Whether a session was refused only until the directory has loaded. That must not look like its end.
+/// Whether a session was refused only until the directory has loaded. The client must not take that for the end of the session.
 fn must_wait(site: &Site, error: &Problem) -> bool {
     matches!(error.kind, ProblemKind::Unavailable) && site.logins.directory.is_loading()
 }
 
-/// Like [`refuse`], for a secret that does not name its tenant. It may be right while any tenant is not loaded.
+/// Like [`refuse`], for a secret that does not name its tenant. While any tenant is still loading, the secret may be valid, so the
+/// login is only deferred.
 fn refuse_unknown(site: &Site, peer: SocketAddr, mechanism: &str, reason: &str) -> Problem {
     if !site.logins.directory.snapshot().is_complete() {
         log_deferred(peer, mechanism, reason);
@@ -200,13 +204,13 @@ fn refuse_for(
 /// Answers a request for `/api/v1/session` or a path below it.
 ///
 /// # Errors
-/// Why it is refused.
+/// Fails with the reason why the request is refused.
 pub async fn respond(site: &Site, mut request: Request) -> Result<Response, Problem> {
     let (method, uri) = (request.head.method.clone(), request.head.uri.clone());
     let (request, has_oidc) = (&mut request, site.config.oidc.issuer.is_some());
     let has_oidc_for_accounts = has_oidc && site.config.oidc.account_claim.is_some();
     let path = uri.path().strip_prefix(PATH).unwrap_or_default();
-    // These may concern an account of any tenant.
+    // These paths may concern an account of any tenant.
     if matches!(
         path,
         "/recovery-confirmation" | "/reset-request" | "/reset" | "/oidc/callback"
@@ -304,7 +308,7 @@ async fn begin_session(
     begin_session_in(Slot::of(request)?, site, request, user, mechanism).await
 }
 
-/// Begins a session and describes it. The cookie is always new, so that nobody can plant one; the slot's old session ends.
+/// Begins a session and describes it. The cookie is always new, which prevents session fixation; the slot's old session ends.
 async fn begin_session_in(
     slot: Slot,
     site: &Site,
@@ -389,7 +393,7 @@ async fn follow_link(site: &Site, request: &Request) -> Result<Response, Problem
     if let Some(user) = SessionUser::of_link(&site.admin, &code).await? {
         return Ok(redirect("/", begin_session(site, request, user, "link").await?));
     }
-    // Not an offence: another site can make a browser ask for this.
+    // This does not count towards a ban, because another site can make a browser send this request.
     match request
         .header("accept")
         .is_some_and(|types| types.contains("text/html"))

@@ -14,7 +14,7 @@ use runtime::admin::{AdminContext, Call};
 
 const PERIOD: Duration = Duration::from_hours(1);
 
-/// When the last entry was written.
+/// When each access to another person's mail was last written to the audit log.
 #[derive(Default)]
 pub struct MailAccesses(Mutex<HashMap<MailAccess, Instant>>);
 
@@ -22,10 +22,10 @@ pub struct MailAccesses(Mutex<HashMap<MailAccess, Instant>>);
 type MailAccess = (String, AccountId, &'static str);
 
 impl MailAccesses {
-    /// Writes an entry if one is due.
+    /// Writes an audit entry for an access to mail, unless one was written within the last hour.
     ///
     /// # Errors
-    /// When that fails. The request must fail, too.
+    /// Fails if the audit log cannot be written. The request must then fail, too.
     pub async fn record(
         &self,
         context: &AdminContext,

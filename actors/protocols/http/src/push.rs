@@ -34,7 +34,8 @@ pub const MAX_LIFETIME: Duration = Duration::from_hours(7 * 24);
 /// How long a push service may take.
 pub const REQUEST_TIME: Duration = Duration::from_secs(10);
 
-/// A URL that a user has chosen has the restrictions of a tenant's webhooks. In an allowed network, HTTP may be used.
+/// The target for a push URL. A user has chosen the URL, so it has the restrictions of a tenant's webhooks. In an allowed network,
+/// HTTP may be used.
 #[must_use]
 pub fn target<'t>(url: &'t WebhookUrl, config: &'t Config) -> WebhookTarget<'t> {
     let is_allowed = |address| config::Network::any_contains(&config.webhooks.allowed_networks, address);
@@ -60,10 +61,10 @@ pub fn client_keys(public_key: &str, secret: &str) -> Option<(Vec<u8>, [u8; 16])
     encrypt(&public_key, &secret, b"").map(|_| (public_key, secret))
 }
 
-/// The key of a tenant, which is made at its first use.
+/// The VAPID key with which a tenant's push messages are signed, which is made at its first use.
 ///
 /// # Errors
-/// When it cannot be read or saved.
+/// Fails if the key cannot be read or saved.
 pub async fn vapid_key(node: &Node, tenant: TenantId) -> Result<VapidKey, Problem> {
     let read = || node.read_saved(PUSH_KEYS, tenant, "vapid");
     let mut key = read().await?;
@@ -71,7 +72,7 @@ pub async fn vapid_key(node: &Node, tenant: TenantId) -> Result<VapidKey, Proble
         let new = VapidKey::generate().ok_or_else(|| Problem::failed("no key can be generated"))?;
         let save = Save::new(&PUSH_KEYS, tenant, "vapid", &new)?.replacing(None::<&PushKey>)?;
         key = match node.propose(Command::Save(save)).await {
-            // Another request was faster.
+            // Another request has saved a key first, so use that key.
             Err(ProposeError::Rejected(Rejected::Stale(_))) => read().await?,
             answer => answer.map(|_| Some(new))?,
         };
@@ -80,28 +81,28 @@ pub async fn vapid_key(node: &Node, tenant: TenantId) -> Result<VapidKey, Proble
     key.ok_or_else(|| Problem::failed("the key for push messages is damaged"))
 }
 
-/// A message.
+/// A Web Push message, with the URL to which it is sent.
 pub struct PushMessage<'m> {
-    /// The push resource.
+    /// The URL of the push resource at the client's push service.
     pub url: &'m str,
-    /// From [`client_keys`]; without them, the text is not encrypted.
+    /// The client's keys from [`client_keys`]. Without them, the text is not encrypted.
     pub keys: Option<(&'m [u8], &'m [u8; 16])>,
-    /// It replaces an undelivered message with this topic. RFC 8030 §5.4
+    /// The message's topic. The message replaces an undelivered message with the same topic. RFC 8030 §5.4
     pub topic: Option<&'m str>,
     /// The media type of the text.
     pub content_type: &'static str,
-    /// Its content.
+    /// The content of the message.
     pub text: &'m str,
 }
 
 /// How the push service has answered a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PushOutcome {
-    /// The push service has taken it.
+    /// The push service has accepted the message.
     Accepted,
     /// The subscription has ended (RFC 8030 §7.3), or the URL is no push service.
     Refused,
-    /// A later one may succeed.
+    /// The message was not accepted, but a later message may be.
     Failed,
 }
 
@@ -165,8 +166,8 @@ impl PushMessage<'_> {
 }
 
 impl PushOutcome {
-    /// Other refusals are about one message or its signature. A wrong clock or host name causes 401 and 403, and must not end all
-    /// subscriptions.
+    /// Classifies the push service's status. Only some statuses end the subscription; other refusals concern one message or its
+    /// signature. A wrong clock or host name causes 401 and 403, and must not end all subscriptions.
     fn of(status: StatusCode) -> Self {
         match status {
             StatusCode::NOT_FOUND | StatusCode::GONE | StatusCode::METHOD_NOT_ALLOWED => Self::Refused,

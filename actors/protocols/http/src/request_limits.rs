@@ -1,4 +1,5 @@
-//! What the requests of a credential and of a tenant may take, so that others are not affected. Operators count as one tenant.
+//! Rate and resource limits for the requests of a credential and of a tenant, so that others are not affected. Operators count as
+//! one tenant.
 
 use std::{collections::HashMap, io, sync::Arc, time::Duration};
 
@@ -17,18 +18,18 @@ use crate::{Site, http::Response, login::Credential};
 
 /// The time in which requests are counted.
 const WINDOW: Duration = Duration::from_secs(1);
-/// Requests of a tenant in progress, including those that wait for a message and those whose response is not sent yet.
+/// The most requests of a tenant in progress, including those that wait for a message and those whose response is not sent yet.
 const MAX_REQUESTS: usize = 1024;
-/// Threads on which the requests of a tenant read the store and hash passwords.
+/// The number of threads on which the requests of a tenant read the store and hash passwords.
 const THREADS: usize = 4;
-/// Bodies of the size of a message that are in memory: of a tenant, and of all.
+/// The most message-sized request bodies that are in memory at once: for one tenant, and in total.
 const LARGE_BODIES_OF_TENANT: usize = 2;
 const LARGE_BODIES: usize = 8;
-/// Bytes a second at which such a body must arrive, because others wait for its permit.
+/// The minimum rate, in bytes a second, at which a large body must arrive, because other requests wait for its permit.
 const LARGE_BODY_RATE: u32 = 64 << 10;
-/// Bytes of large answers that the clients of a tenant have not read yet.
+/// The most bytes of large answers that the clients of a tenant may leave unread.
 const UNREAD_BYTES: usize = 64 << 20;
-/// Smaller answers are bounded by the number of requests.
+/// The size in bytes above which an answer counts as large. Smaller answers are bounded by the limit on requests.
 const LARGE_ANSWER: usize = UNREAD_BYTES / MAX_REQUESTS;
 
 /// The requests of all credentials and tenants.
@@ -44,14 +45,14 @@ struct RequestCounts {
     tenants: HashMap<Option<TenantId>, (u32, Arc<TenantShare>)>,
 }
 
-/// Each request in progress has a reference to it.
+/// The resources of one tenant. Each of its requests in progress holds a reference.
 struct TenantShare {
     threads: BlockingPool,
     unread_bytes: Arc<Semaphore>,
     large_bodies: Arc<Semaphore>,
 }
 
-/// A request that may go on. It is in progress until all copies are dropped.
+/// The permission for a request to run. The request counts as in progress until all copies are dropped.
 #[derive(Clone)]
 pub struct Admission {
     share: Arc<TenantShare>,
@@ -86,7 +87,7 @@ impl Default for TenantShare {
 impl RequestLimits {
     ///
     /// # Errors
-    /// When a limit is reached.
+    /// Fails if a limit for the credential or its tenant is reached.
     pub fn admit(&self, site: &Site, credential: &Credential) -> Result<Admission, Problem> {
         let (tenant, web) = (credential.caller.reach.tenant(), &site.config.web);
         let admission = self.count(&credential.id, tenant, web.token_rate, web.tenant_rate)?;
@@ -99,7 +100,7 @@ impl RequestLimits {
     /// Counts a request of a credential, which may be any name.
     ///
     /// # Errors
-    /// When a limit is reached.
+    /// Fails if a limit for the credential or its tenant is reached.
     pub fn count(
         &self,
         credential: &str,

@@ -25,7 +25,7 @@ pub trait Route: Send + Sync {
 pub struct Router(Vec<Arc<dyn Route>>);
 
 impl Router {
-    /// The same with one more protocol at the end.
+    /// Adds a protocol, which is tried after all earlier ones.
     #[must_use]
     pub fn with(mut self, route: impl Route + 'static) -> Self {
         self.0.push(Arc::new(route));

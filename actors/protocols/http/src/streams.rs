@@ -29,7 +29,7 @@ pub trait StreamKind: Send + Sync + 'static {
 pub struct Streams<K: StreamKind>(Dynamic<StreamActor<K>>);
 
 impl<K: StreamKind> Streams<K> {
-    /// The name is the last part of the supervisor's path.
+    /// Makes a supervisor for streams. `name` is the last part of its path.
     #[must_use]
     pub fn new(name: &str) -> Self {
         Self(Dynamic::new(
@@ -83,7 +83,7 @@ struct State {
 impl<K: StreamKind> Actor for StreamActor<K> {
     const CLASS: &'static str = K::CLASS;
     type Msg = Msg;
-    /// The first start takes the stream.
+    /// The actor's first start takes the stream out of this slot, so a restart finds it empty.
     type Args = Arc<Mutex<Option<NewStream>>>;
     type State = State;
 

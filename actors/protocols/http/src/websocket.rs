@@ -1,4 +1,4 @@
-//! The handshake of a WebSocket (RFC 6455), and the times of all streams that stay open.
+//! The handshake of a WebSocket (RFC 6455), and the timeouts of all streams that stay open.
 
 use std::time::Duration;
 
@@ -9,19 +9,20 @@ use operation_schema::Problem;
 
 use crate::http::{self, Request, Response};
 
-/// Proxies close connections that are silent for longer. The credential of a stream without events is checked this often, too.
+/// The interval of pings, because proxies close connections that are silent for longer. The credential of a stream without events
+/// is checked this often, too.
 pub const PING_INTERVAL: Duration = Duration::from_secs(25);
 
-/// A WebSocket is closed if its client takes no frame, or answers no ping, for so long.
+/// A WebSocket is closed if its client takes no frame, or answers no ping, for this long.
 pub const CLIENT_LIMIT: Duration = Duration::from_secs(90);
 
-/// RFC 6455 §1.3
+/// The constant that is appended to the client's key in the handshake. RFC 6455 §1.3
 const KEY_SUFFIX: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
 /// The response that accepts a WebSocket, and its connection once that is sent.
 ///
 /// # Errors
-/// When the request does not ask for one.
+/// Fails if the request is not a WebSocket handshake.
 pub fn accept_websocket(request: &mut Request) -> Result<(Response, OnUpgrade), Problem> {
     let upgrade = request.head.extensions.remove::<OnUpgrade>();
     let is_key = |key: &&str| BASE64.decode(key.as_bytes()).is_ok_and(|key| key.len() == 16);

@@ -26,7 +26,7 @@ use store::{key::mailbox::MailboxKey, read::mailbox};
 
 use crate::MailService;
 
-/// Names a message in a mailbox. It is never given to another message, and changes when the message is moved.
+/// Names a message in a mailbox. The id is never given to another message, and changes when the message is moved.
 #[derive(Clone, Copy)]
 pub(crate) struct MailId {
     pub(crate) mailbox: MailboxId,
@@ -66,11 +66,11 @@ pub struct MailAccount {
 /// A message of the account.
 pub struct StoredMail {
     pub(crate) id: MailId,
-    /// What is listed of it.
+    /// The message's row in the mailbox's list, with its UID, size and date.
     pub row: MessageRow,
-    /// Its flags and keywords.
+    /// The message's flags and keywords.
     pub flags: Flags,
-    /// Reads its octets.
+    /// Reads the bytes of the message.
     pub content: OpenMessage,
 }
 
@@ -99,7 +99,7 @@ impl MailAccount {
         ))
     }
 
-    /// The same for a protocol, whose context has the service.
+    /// Like [`Self::new`], for a protocol whose context already has the mail service.
     #[must_use]
     pub fn with_service(
         context: &AdminContext,
@@ -107,7 +107,7 @@ impl MailAccount {
         tenant: TenantId,
         id: AccountId,
     ) -> Self {
-        // There may be no IMAP listener that sets it.
+        // Set the size of the view cache here, because there may be no IMAP listener that sets it.
         service
             .views
             .set_budget(context.config().imap.view_cache.as_bytes() as usize);
@@ -142,7 +142,7 @@ impl MailAccount {
     /// Checks that the caller has all of these rights to a mailbox of the account.
     ///
     /// # Errors
-    /// That it is not allowed.
+    /// Fails with "not allowed" if the caller lacks one of the rights.
     pub fn require(&self, mailbox: MailboxId, needed: Rights) -> Result<(), Problem> {
         if self.rights(mailbox).has(needed) {
             return Ok(());
@@ -223,7 +223,7 @@ impl MailAccount {
         MailboxKey::new(self.tenant, self.id, mailbox)
     }
 
-    /// Where its messages are read from.
+    /// The source from which the account's messages are read.
     pub const fn source(&self) -> TenantMessages<'_> {
         TenantMessages {
             store: &self.node.store,
@@ -237,7 +237,7 @@ pub(crate) fn no_message() -> Problem {
     Problem::not_found("there is no such message")
 }
 
-/// The details are in the log.
+/// Converts an error from reading a message into a problem for the caller. The details are in the log.
 pub fn unreadable(why: ImapError) -> Problem {
     match why {
         ImapError::Expunged => no_message(),

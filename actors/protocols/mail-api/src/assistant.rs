@@ -111,7 +111,8 @@ impl Operation for AssistantReadList {
 }
 
 impl AssistantReadList {
-    /// The value of `next` is the name of a record without the account, a slash, and the position of the last listed entry. Blocks.
+    /// Reads one page of entries. The value of `next` is the name of a record without the account, a slash, and the position of the
+    /// last listed entry. Blocks.
     fn page(&self, account: &EmailAccount, emails: &Emails) -> Result<Page<AssistantReadRow>, Problem> {
         let view = &emails.snapshot;
         let prefix = format!("{}/", account.owner);

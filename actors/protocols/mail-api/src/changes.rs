@@ -23,7 +23,8 @@ use crate::{
 /// The rights to take a message out of its mailbox.
 const REMOVING: Rights = Rights::DELETE_MESSAGES.with(Rights::EXPUNGE);
 
-/// The rights to change every flag. A restriction has all of them for a mailbox, or does not allow changes of its messages.
+/// The rights to change every flag. A restricted credential has either all of these rights to a mailbox, or may not change its
+/// messages at all.
 const FLAGGING: Rights = Rights::SEEN.with(Rights::WRITE).with(Rights::DELETE_MESSAGES);
 
 /// A message after a change.
@@ -94,7 +95,8 @@ impl Operation for MailFlag {
             mail.flags = mail.flags.with(&add).without(&remove);
             return Ok(ChangedMail::of(&mail, call));
         }
-        // Not one replacement, which would undo what another client changes meanwhile. Only adding can exceed a limit.
+        // Add and remove in separate changes: replacing all flags would undo what another client changes meanwhile. Only adding can
+        // exceed a limit.
         let given = |flags: Flags| (flags != Flags::default()).then_some(flags);
         for change in given(add)
             .map(FlagChange::Add)

@@ -20,11 +20,12 @@ use crate::{
 };
 
 const MAX_ATTACHMENTS: usize = 100;
-/// Octets of a name or a type: even when it is encoded, it fits into a line. RFC 5322 §2.1.1
+/// The most bytes of a name or a media type, so that even its encoded form fits into a line. RFC 5322 §2.1.1
 const MAX_NAME: usize = 255;
-/// Octets of a header field.
+/// The most bytes of a header field.
 const MAX_FIELD: usize = 4096;
-/// Header fields that are made from other fields of the request, as all that begin with `content-` are.
+/// Header fields that callers cannot set directly, because they are made from other fields of the request. The same holds for all
+/// that begin with `content-`.
 const OWN_FIELDS: [&str; 7] = ["from", "to", "cc", "bcc", "reply-to", "subject", "mime-version"];
 
 /// Send a message as an account
@@ -208,7 +209,8 @@ impl Attachment {
             Some(id) if id.splitn(2, '@').all(is_token) => header += &format!("Content-ID: <{id}>\r\n"),
             Some(_) => return Err(wrong("expected a content_id such as logo@example.org")),
         }
-        // Text is encoded, too, so that its line ends stay. A message must not be. RFC 2046 §5.2.1
+        // Text attachments are encoded, too, so that their line ends are preserved. An attached message must not be encoded. RFC
+        // 2046 §5.2.1
         Ok(match main {
             "message" if content.is_ascii() => encoded_part(&header, "7bit", &with_crlf(&content)),
             "message" => encoded_part(&header, "8bit", &with_crlf(&content)),
@@ -217,7 +219,7 @@ impl Attachment {
     }
 }
 
-/// A value that cannot end its header field.
+/// Checks that a value is one short line, so that it cannot end its header field early.
 fn line<'t>(text: &'t str, limit: usize, field: &str) -> Result<&'t str, Problem> {
     if text.len() > limit || text.contains(char::is_control) {
         return Err(Problem::usage(format!("expected one line of at most {limit} bytes")).in_field(field));

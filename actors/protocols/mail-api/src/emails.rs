@@ -22,7 +22,7 @@ use crate::{MailAccount, MailService};
 pub struct EmailAccount {
     /// Store, clock, ids and threads.
     pub node: Node,
-    /// The tenant of both accounts.
+    /// The tenant of both `owner` and `user`.
     pub tenant: TenantId,
     /// The account that has the mail.
     pub owner: AccountId,
@@ -34,7 +34,7 @@ pub struct EmailAccount {
 }
 
 impl MailAccount {
-    /// Its mail as a user sees it, under the same restriction.
+    /// This account's mail as a user sees it, under the same restriction.
     #[must_use]
     pub fn seen_by(self, user: AccountId) -> EmailAccount {
         let access = self.access().clone();
@@ -189,7 +189,7 @@ impl EmailAccount {
         digest(ids.into_iter().chain(parts.iter().map(|part| part.as_bytes())))
     }
 
-    /// Tells the spam filter how an email was changed, as IMAP does. What others do in a shared mailbox does not train it.
+    /// Tells the spam filter how an email was changed, as IMAP does. What others do in a shared mailbox does not train the filter.
     pub async fn learn(&self, before: IndexedEmail) {
         if self.user != self.owner {
             return;

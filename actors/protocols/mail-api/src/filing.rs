@@ -1,4 +1,4 @@
-//! Where an AI assistant may put mail. An assistant neither deletes nor sends, so it also must not file a message where that is
+//! Where an AI assistant may put mail. An assistant neither deletes nor sends, so it also must not file a message where it is
 //! deleted sooner, or where more people can read it.
 //!
 //! Names, retentions and shares can change after a token is made, so each request is checked. The refusals name no mailbox,

@@ -21,13 +21,13 @@ use crate::{
     mailbox_ref,
 };
 
-/// Messages of a page, at most. The text of each is read for its preview.
+/// The most messages on a page. The text of each is read for its preview.
 pub(crate) const MAX_FOUND: u64 = 100;
-/// Words and phrases of a search.
+/// The most words and phrases in a search.
 const MAX_WORDS: usize = 32;
 /// The [work](Matcher::work) after which counting is given up: about two seconds.
 const MAX_COUNTING_WORK: usize = 6 * MAX_WORK;
-/// The work of reading the list of a message's parts.
+/// The amount of [work](Matcher::work) that reading the list of a message's parts counts as.
 const PARTS_WORK: usize = 2048;
 
 /// Search the messages of several mailboxes, the newest first
@@ -164,7 +164,7 @@ impl Operation for MailSearch {
 }
 
 impl MailSearch {
-    /// Blocks.
+    /// Runs the search, and returns one page of results. Blocks.
     fn page(&self, account: &EmailAccount, emails: &Emails) -> Result<FoundPage, Problem> {
         let mut filter = SearchFilter::new(self, account, emails)?;
         let limit = self.limit.unwrap_or(MAX_FOUND).clamp(1, MAX_FOUND) as usize;
@@ -270,7 +270,7 @@ impl MailSearch {
         Ok(named)
     }
 
-    /// A message must contain one text of each list.
+    /// The text conditions of the search. A message must contain one text of each list.
     fn texts(&self) -> Result<Vec<Vec<TextKey>>, Problem> {
         let words = jmap::search_words(self.search.as_deref().unwrap_or_default());
         if words.len() > MAX_WORDS {

@@ -108,7 +108,8 @@ const fn id_of(copy: &EmailCopy) -> MailId {
     }
 }
 
-/// The preview of IMAP and JMAP would show hidden text for a message that has no other.
+/// Makes a preview from a message's visible text. The preview of IMAP and JMAP is not used, because it would show hidden text for a
+/// message that has no other.
 fn preview(whole: &str) -> String {
     let text = readable::without_quotes(whole);
     let words = text.split_whitespace().flat_map(|word| word.chars().chain([' ']));

@@ -61,7 +61,7 @@ pub struct MailService {
     pub index: SearchIndex,
     /// Wakes those who wait for an account.
     pub watchers: Watchers,
-    /// Limits their number.
+    /// Limits the number of requests that wait for an account's mail.
     pub waiting: Arc<WaitingRequests>,
     /// Makes what a submission session needs.
     pub submission: Arc<dyn Fn(&Config) -> smtp_server::Parts + Send + Sync>,

@@ -25,12 +25,12 @@ use crate::{
     wait::MailboxWatch,
 };
 
-/// Messages of a page by default, and at most.
+/// The default and the maximum number of messages on a page.
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 1000;
 /// The [work](Matcher::work) after which a page ends: about a third of a second.
 pub(crate) const MAX_WORK: usize = 32 << 20;
-/// The work of an octet of header fields in a page, so that it has at most 2 MiB of them.
+/// The work that one byte of listed header fields counts as, so that a page has at most 2 MiB of them.
 const LISTED_OCTET_WORK: usize = 16;
 const MAX_WAIT: Duration = Duration::from_secs(120);
 
@@ -138,7 +138,8 @@ impl Operation for MailList {
             .await?;
         account.require(mailbox, Rights::READ)?;
         let mut uids = self.uids(mailbox)?;
-        // Before the first read, so that no arrival is missed. New messages belong on the first page.
+        // Start watching before the first read, so that no arrival is missed. Only the first page waits, because new messages
+        // belong there.
         let watch = wait
             .filter(|_| self.after.is_none())
             .map(|_| MailboxWatch::begin(&account, mailbox))

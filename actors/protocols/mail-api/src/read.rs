@@ -21,11 +21,11 @@ use crate::{
     overview::{MailOverview, addresses},
 };
 
-/// Encoded octets that are shown of the text, and again of the HTML.
+/// The most bytes, before decoding, that are shown of a message's text, and again of its HTML.
 const MAX_BODY: u64 = 1 << 20;
-/// Header fields that are shown.
+/// The most header fields that are shown.
 const MAX_FIELDS: usize = 1000;
-/// Characters of the name of a file.
+/// The most characters of a file name.
 const MAX_FILE_NAME: usize = 200;
 
 /// Show a message with its header fields, text and parts
@@ -98,7 +98,7 @@ impl StoredMail {
     /// Reads the whole message to find its parts. Blocks.
     ///
     /// # Errors
-    /// When it cannot be read.
+    /// Fails if the message cannot be read.
     pub fn structure(&mut self, account: &MailAccount) -> imap::Result<Structure> {
         let (mut scanner, mut rest) = (StructureScanner::new(), 0..self.row.size.into());
         while let Some(octets) = self.content.read(&account.source(), &mut rest)? {
@@ -152,7 +152,7 @@ impl StoredMail {
         })
     }
 
-    /// A chunk is read when the client has taken the one before.
+    /// Streams a range of the message. Each chunk is read only when the client has taken the one before.
     fn stream(self, account: MailAccount, range: Range<u64>, decoder: TransferDecoder) -> ByteStream {
         let chunks = stream::try_unfold(
             (self.content, range, decoder),
@@ -216,7 +216,7 @@ pub fn is_attachment(part: &MimePart) -> bool {
             .is_some_and(|it| it.kind == "attachment")
 }
 
-/// Scripts save files under this name, so it names no directory and no hidden file.
+/// The sanitised file name of a part. Scripts save files under this name, so it names no directory and no hidden file.
 pub fn file_name(part: &MimePart) -> Option<String> {
     let name = decode::file_name(part)?;
     let printable = name
@@ -265,7 +265,7 @@ impl Operation for MailRaw {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<(), Problem> {
         let account = MailAccount::find(context, call, &self.address).await?;
         let mut mail = account.message(self.id.0).await?;
-        // An error can only be reported before the download has begun.
+        // Read the first chunk now, because an error can only be reported before the download has begun.
         let open = move |account: &MailAccount| {
             let first = mail
                 .content
@@ -312,7 +312,7 @@ impl Operation for MailPart {
             Problem::failed("the part has an unknown transfer encoding; download the raw message")
         })?;
         call.download(Download {
-            // With the sender's type a browser could run it as a page or a script of the console.
+            // The sender's media type is not used, because a browser could then run the part as a page or a script of the console.
             content_type: "application/octet-stream".to_owned(),
             file_name: Some(file_name(part).unwrap_or_else(|| format!("part-{number}"))),
             content: mail.stream(account, part.body_start..part.body_end, decoder),

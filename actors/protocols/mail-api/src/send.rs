@@ -41,7 +41,7 @@ use crate::{
 
 /// The name of the client in the Received field, the trail and the log.
 const CLIENT: &str = "api";
-/// Retry-After at a limit of submission. The reply says in words how long it lasts.
+/// The value of Retry-After when a limit of submission is reached. The reply's text says how long the limit lasts.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// Send a complete message (RFC 5322) as an account
@@ -129,7 +129,7 @@ impl MailSendRaw {
         let completed = self.complete(context, call.caller.peer, CLIENT, &account, text);
         let (mail, message_id) = completed.inspect_err(log_refusal)?;
         if call.is_dry_run {
-            // It must not use up the rate limits of the account.
+            // A dry run gets its own counters, so that it does not use up the account's rate limits.
             parts.logins.limits = Limits::new(&config, context.clock);
             mail.try_by(credential, parts, &settings)
                 .await?
@@ -156,7 +156,7 @@ impl MailSendRaw {
                 ..SentMail::default()
             };
             if let Some(mailbox) = sent_mailbox {
-                // Not an error, after which the client would send the message again.
+                // A failure to keep the copy is not an error, because the client would then send the message again.
                 match keep(&account, mailbox, &text).await {
                     Ok(id) => sent.kept = Some(id.to_string()),
                     Err(problem) => sent.not_kept = Some(problem.message),
@@ -188,8 +188,8 @@ impl MailSendRaw {
         }
     }
 
-    /// The message with its envelope, and its Message-ID. Missing fields are added before the session would do it, so that the
-    /// copy has them, too; it also keeps Bcc, which the session removes.
+    /// The message with its envelope, and its Message-ID. Missing fields are added here instead of by the SMTP session, so that the
+    /// kept copy has them, too. The copy also keeps Bcc, which the session removes.
     fn complete(
         self,
         context: &AdminContext,
@@ -214,7 +214,7 @@ impl MailSendRaw {
         if to.is_empty() {
             return Err(Problem::usage("the message has no recipients").in_field("to"));
         }
-        // The session judges a From field without a valid address.
+        // A From field without a valid address is left for the SMTP session to judge.
         let author = addresses(&envelope.from).find_map(|author| EmailAddress::parse_utf8(&author).ok());
         let from = self.from.map(|from| from.0).or(author);
         let from = from.unwrap_or_else(|| self.address.0.clone());
@@ -305,15 +305,15 @@ pub struct SendOnce {
     pub address: EmailAddress,
     /// The address of the client.
     pub peer: IpAddr,
-    /// Its name in the Received field, the trail and the log.
+    /// The client's name in the Received field, the trail and the log.
     pub client: &'static str,
     /// The message, with CRLF at the ends of its lines. Its header names the recipients.
     pub text: Vec<u8>,
-    /// The same for each repetition.
+    /// The id of the store command, which is the same for each retry of the request.
     pub id: CommandId,
     /// The mailbox that gets a copy.
     pub copy: Option<MailboxId>,
-    /// Other changes.
+    /// Further store commands, which are committed together with the message.
     pub also: Vec<Command>,
 }
 
@@ -321,15 +321,15 @@ impl SendOnce {
     /// Sends the message, keeps the copy and makes the other changes: all or nothing.
     ///
     /// # Errors
-    /// Why the message is refused.
+    /// Fails with the reason why the message is refused.
     pub async fn send(self, context: &AdminContext, account: &MailAccount) -> Result<(), Problem> {
         self.send_answer(context, account, AnsweredMail::Unknown).await
     }
 
-    /// The same for a client that says which message it answers.
+    /// Like [`Self::send`], for a client that says which message it answers.
     ///
     /// # Errors
-    /// Why the message is refused.
+    /// Fails with the reason why the message is refused.
     pub async fn send_answer(
         mut self,
         context: &AdminContext,
@@ -360,7 +360,7 @@ impl SendOnce {
         context: &AdminContext,
         account: &MailAccount,
     ) -> Result<(MailSendRaw, Parts), Problem> {
-        // The session gets no credential from here, so it could not keep to a restriction.
+        // The session gets no credential from here, so it could not enforce a restriction.
         account.access().require_unrestricted("sending this message")?;
 
         let envelope = MailSendRaw {
@@ -399,7 +399,7 @@ impl MailAccount {
     /// Writes the data of a message, and returns the command that adds it to a mailbox.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// Fails if the message's data cannot be written.
     pub async fn upload(
         &self,
         mailbox: MailboxId,
@@ -407,7 +407,7 @@ impl MailAccount {
         flags: Flags,
     ) -> Result<ImportMessages, Problem> {
         let mut upload = Upload::new(&self.node, self.tenant).with_access(self.access());
-        // In pieces, so that other tasks run while it is scanned.
+        // Write in pieces, so that other tasks can run while the message is scanned.
         for piece in text.chunks(64 << 10) {
             upload.push(piece).await?;
         }
@@ -438,7 +438,7 @@ async fn keep(account: &MailAccount, mailbox: MailboxId, text: &[u8]) -> Result<
     }
 }
 
-/// The enhanced status code (RFC 3463) decides the kind.
+/// Converts an SMTP refusal into a problem. The enhanced status code (RFC 3463) decides the problem's kind.
 fn refusal(Refused { command, reply }: Refused) -> Problem {
     let kind = match reply.as_bytes().get(4..9).unwrap_or_default() {
         [b'4', _, b'7', ..] => ProblemKind::TooMany(RETRY_AFTER.as_secs()),
@@ -455,7 +455,7 @@ fn refusal(Refused { command, reply }: Refused) -> Problem {
     )
 }
 
-/// From with the name of the account, if it has one.
+/// The From field, with the account's display name if it has one.
 fn from_field(context: &AdminContext, account: &EmailAddress, from: &EmailAddress) -> String {
     let name = context.service::<Directory>().ok().and_then(|directory| {
         let snapshot = directory.snapshot();

@@ -44,7 +44,7 @@ impl Operation for MailThread {
 }
 
 impl MailThread {
-    /// Blocks.
+    /// Reads one page of the thread's messages. Blocks.
     fn page(&self, account: &EmailAccount, emails: &Emails) -> Result<Page<FoundMail>, Problem> {
         let Arg(EmailId(id)) = self.email;
         let named = emails.email(id).ok_or_else(|| no_message().in_field("email"))?;

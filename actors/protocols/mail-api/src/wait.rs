@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use crate::{MailService, account::MailAccount};
 
-/// Requests that wait for the mail of one account at the same time.
+/// The most requests that may wait for the mail of one account at the same time.
 const MAX_WAITING: usize = 32;
 
 /// How many requests wait for the mail of each account.

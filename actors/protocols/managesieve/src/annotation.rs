@@ -7,7 +7,7 @@ pub(crate) fn get(rules: &MailRules, name: &str) -> Option<String> {
     String::from_utf8(Base64::decode_vec(rules.annotation(name)?).ok()?).ok()
 }
 
-/// Replaces or removes one. The rest of the script is made anew when the rules are saved.
+/// Replaces or removes the annotation with this name. The rest of the script is made anew when the rules are saved.
 pub(crate) fn set(rules: &mut MailRules, name: &str, text: Option<&str>) {
     if get(rules, name).as_deref() == text {
         return;

@@ -82,7 +82,8 @@ impl Operation for ForwardingSet {
         let (address, to) = (self.address.to_string(), self.to.to_string());
         let mut what = format!("forward the mail of {address} to {to}");
 
-        // Only within the domain, so that nobody learns the addresses of another tenant.
+        // An unknown target is reported only within the account's own domain, so that nobody learns the addresses of another
+        // tenant.
         let resolution = directory::current_snapshot(context).await?.resolve(&self.to);
         let is_unknown =
             self.to.domain() == self.address.domain() && matches!(resolution, directory::Resolution::Unknown);

@@ -21,8 +21,8 @@ const IS_FORGED: &str = r#"allof (exists "X-Angarium-Junk",
 /// Tests for junk, which search rules leave in Junk, and which would harm the reputation of this server if it were forwarded.
 const IS_JUNK: &str = r#"anyof (exists "X-Angarium-Junk", header :matches "X-Angarium-Filter" "junk;*")"#;
 
-/// The reply and the keywords come first, because a rule that files a message ends the run. The reply is not sent for mail that
-/// goes into Junk.
+/// Generates the Sieve script for all rules. The vacation reply and the keywords come first, because a rule that files a message
+/// ends the run. The reply is not sent for mail that goes into Junk.
 pub(crate) fn script(rules: &MailRules) -> Result<String, Problem> {
     let searches = search_rules::all(rules)?;
     let mut script = format!("{}{REQUIRE}\r\n", annotation::comments(rules));

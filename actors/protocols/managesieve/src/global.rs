@@ -13,7 +13,7 @@ use store::{
 
 use crate::operations::{ScriptName, ScriptText};
 
-/// They are all in memory, and most run for every message.
+/// The most global scripts. They are all kept in memory, and most of them run for every message.
 const MAX_SCRIPTS: usize = 100;
 
 /// When a script runs.

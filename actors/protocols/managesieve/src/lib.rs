@@ -21,13 +21,13 @@ pub mod vacation_html;
 const _: () = assert!(sieve::MAX_SCRIPT_OCTETS == store::record::script::MAX_SCRIPT_OCTETS);
 const _: () = assert!(sieve::RULES_NAME.eq_ignore_ascii_case(store::read::script::RULES_NAME));
 
-/// Checks a script before it is stored. It may be large, so this belongs on a thread that may block.
+/// Checks a script before it is stored. The script may be large, so this belongs on a thread that may block.
 ///
 /// # Errors
-/// The first one in the script.
+/// Fails with the first error in the script.
 pub fn check(source: &str) -> Result<(), sieve::Error> {
     if source.is_empty() {
-        // RFC 5804 §2.6
+        // An empty script is invalid. RFC 5804 §2.6
         let text = "the script is empty".to_owned();
         return Err(sieve::Error { line: 1, text });
     }

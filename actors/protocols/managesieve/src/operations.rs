@@ -279,7 +279,7 @@ async fn make(
     if let Some(line) = undo(&change, address, &list) {
         recorded = recorded.undone_by(line);
     }
-    // The store decides; this is for dry runs, and keeps mistakes out of the audit log.
+    // The store has the final say. This early check serves dry runs, and keeps mistakes out of the audit log.
     change.applied_to(list).map_err(|why| match why {
         Rejected::NoSuchScript => no_script(),
         why => Problem::failed(why.to_string()),
@@ -359,7 +359,7 @@ pub fn describe(change: &ScriptChange) -> String {
     }
 }
 
-/// A name may begin with a dash, so two dashes end the options.
+/// The command line that undoes a change. A script name may begin with a dash, so two dashes end the options.
 fn undo(change: &ScriptChange, address: &EmailAddress, before: &ScriptList) -> Option<String> {
     let address = quoted(&address.to_string());
     Some(match (change, &before.active) {

@@ -63,7 +63,7 @@ fn with_new_names(
     Ok(rules)
 }
 
-/// Gives a rule's folder its new name, if it is the renamed folder or lies below it. Returns whether it has.
+/// Gives a rule's folder its new name, if it is the renamed folder or lies below it. Returns whether the name was changed.
 fn follow(folder: &mut String, rename: &RenameMailbox, folders: &[MailboxEntry]) -> bool {
     let Ok(name) = MailboxName::new(folder) else {
         return false;

@@ -28,11 +28,11 @@ use crate::{
     vacation_html,
 };
 
-/// Octets of the value of a rule, and of the subject of the vacation reply.
+/// The most bytes of a rule's value, and of the vacation reply's subject.
 const MAX_VALUE: usize = 256;
-/// Octets of the text of the vacation reply.
+/// The most bytes of the vacation reply's text.
 pub const MAX_REPLY: usize = 8 << 10;
-/// Bytes of its HTML, which the script has twice, encoded.
+/// The most bytes of the vacation reply's HTML, which the script contains twice, encoded.
 const MAX_REPLY_HTML: usize = 32 << 10;
 
 /// What a rule compares.
@@ -65,7 +65,7 @@ pub struct RuleRow {
 }
 
 impl RuleRow {
-    /// Nothing for the forwarding.
+    /// The row for a rule; `None` for the forwarding rule, which is not listed.
     pub fn of(rule: MailRule) -> Option<Self> {
         let field = match rule.field {
             RuleField::From => RuleFieldName::From,
@@ -146,10 +146,10 @@ impl Operation for RuleAdd {
 }
 
 impl RuleAdd {
-    /// Adds the rule to these, and returns its id.
+    /// Adds the rule to `rules`, and returns its id.
     ///
     /// # Errors
-    /// When it is not valid, or there is no room for it.
+    /// Fails if the rule is not valid, or the account has too many rules.
     pub fn add_to(&self, rules: &mut Vec<MailRule>, now: Timestamp) -> Result<u32, Problem> {
         let ((field, value), action) = (self.condition()?, self.action()?);
         if rules.len() >= MAX_RULES {
@@ -165,7 +165,7 @@ impl RuleAdd {
                 Problem::failed("there is a rule for these messages; delete it first").in_field("value"),
             );
         }
-        // From the time, so that an old receipt or page does not name a later rule.
+        // The id is derived from the time, so that an old receipt or page does not name a later rule.
         let id = rules
             .iter()
             .map(|rule| rule.id.wrapping_add(1))
@@ -456,10 +456,10 @@ pub async fn set_vacation(
     set_vacation_for(context, address, reply, None).await
 }
 
-/// The same as [`set_vacation`], with a new audience if there is one.
+/// Like [`set_vacation`], but also sets the audience if one is given.
 ///
 /// # Errors
-/// As [`set_vacation`], and when a node of the cluster knows no audiences.
+/// Fails like [`set_vacation`], and also if a node of the cluster does not support audiences.
 pub async fn set_vacation_for(
     context: &AdminContext,
     address: &EmailAddress,
@@ -492,7 +492,7 @@ pub async fn change_rules<T>(
 /// The same as [`change_rules`], under a condition if there is one.
 ///
 /// # Errors
-/// As [`change_rules`], and when the condition does not hold.
+/// Fails like [`change_rules`], and also if the condition does not hold.
 pub async fn change_rules_if<T>(
     context: &AdminContext,
     condition: Option<&Condition>,
@@ -508,10 +508,10 @@ pub async fn change_rules_if<T>(
     Ok(answer)
 }
 
-/// Checks the texts of a reply. One that is turned off may have none yet.
+/// Checks the texts of a vacation reply. A reply that is turned off may have no text yet.
 ///
 /// # Errors
-/// When one is too long, or has control characters.
+/// Fails if a text is too long, or has control characters.
 pub fn check_vacation(reply: &VacationReply) -> Result<(), Problem> {
     if !reply.text.is_empty() {
         check_reply(&reply.text)?;
@@ -523,7 +523,7 @@ pub fn check_vacation(reply: &VacationReply) -> Result<(), Problem> {
 /// Checks the HTML of a reply.
 ///
 /// # Errors
-/// When it is too long, or has control characters.
+/// Fails if the HTML is too long, or has control characters.
 pub fn check_vacation_html(html: &str) -> Result<(), Problem> {
     check_text("htmlBody", &html.replace(['\r', '\n', '\t'], " "), MAX_REPLY_HTML)
 }
@@ -540,7 +540,7 @@ pub async fn command(context: &AdminContext, set: SetMailRules) -> Result<Comman
     context.read(move |_| with_script(set)).await
 }
 
-/// Blocks.
+/// Generates and checks the Sieve script for changed rules, and returns the command that saves both. Blocks.
 pub(crate) fn with_script(mut set: SetMailRules) -> Result<Command, Problem> {
     set.new.source = crate::generate::script(&set.new)?;
     crate::check(&set.new.source)

@@ -7,9 +7,9 @@ use sieve::quote;
 
 use crate::rules::wrong;
 
-/// A level takes up to two of the 32 that a script may have.
+/// The deepest nesting of a filter. Each level takes up to two of the 32 levels that a Sieve script may have.
 const MAX_DEPTH: usize = 10;
-/// Words and phrases in all conditions, as in a query.
+/// The most words and phrases in all conditions, as in a query.
 const MAX_WORDS: usize = 32;
 const MAX_BYTES: usize = 8 << 10;
 
@@ -99,11 +99,11 @@ impl Compiler {
         }
     }
 
-    /// Each word must be in one of the places.
+    /// Builds the Sieve test for a search text. Each word must occur in one of the places.
     fn text(&mut self, text: &str, places: &[Place<'_>]) -> Result<String, Problem> {
         let mut words = search_words(text);
         if words.is_empty() {
-            // This matches if the place exists.
+            // Without search words, search for the empty word, which matches if the header field or body exists.
             words.push(String::new());
         }
 

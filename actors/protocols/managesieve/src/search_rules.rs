@@ -8,7 +8,7 @@ use store::record::script::MailRules;
 
 use crate::{annotation, rules::wrong, search_filter};
 
-/// Search rules of an account.
+/// The most search rules of an account.
 pub const MAX_SEARCH_RULES: usize = 200;
 const MAX_NAME_BYTES: usize = 256;
 const MAX_QUERY_BYTES: usize = 4096;
@@ -16,7 +16,7 @@ const MAX_QUERY_BYTES: usize = 4096;
 /// What happens to new mail that a search finds. It is stored and shown over JMAP with these names.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SearchRule {
-    /// Is never used again.
+    /// The rule's id, which is never reused.
     pub id: String,
     /// A title, which is only stored.
     pub name: Option<String>,
@@ -26,15 +26,15 @@ pub struct SearchRule {
     pub filter: Value,
     /// The path of the mailbox into which the message goes.
     pub folder: Option<String>,
-    /// What the message gets, as JMAP spells it.
+    /// The keywords that the message gets, as JMAP spells them.
     pub keywords: Vec<String>,
 }
 
 impl SearchRule {
-    /// The same rule, with its folder as that is stored.
+    /// Validates the rule, and returns it with its folder name in the stored form.
     ///
     /// # Errors
-    /// Which property is wrong, and why.
+    /// Fails with the property that is wrong, and the reason.
     pub fn checked(mut self) -> Result<Self, Problem> {
         if self.name.as_ref().is_some_and(|name| name.len() > MAX_NAME_BYTES) {
             return Err(wrong("name", format!("the name may have {MAX_NAME_BYTES} bytes")));
@@ -70,7 +70,7 @@ impl SearchRule {
 /// The search rules in their order.
 ///
 /// # Errors
-/// When they cannot be decoded.
+/// Fails if the stored search rules cannot be decoded.
 pub fn all(rules: &MailRules) -> Result<Vec<SearchRule>, Problem> {
     let Some(json) = annotation::get(rules, MailRules::SEARCH_RULES) else {
         return Ok(Vec::new());
@@ -78,10 +78,10 @@ pub fn all(rules: &MailRules) -> Result<Vec<SearchRule>, Problem> {
     Ok(serde_json::from_str(&json)?)
 }
 
-/// Replaces them. The script is made anew when the rules are saved.
+/// Replaces all search rules. The script is made anew when the rules are saved.
 ///
 /// # Errors
-/// When they cannot be encoded.
+/// Fails if the search rules cannot be encoded.
 pub fn replace(rules: &mut MailRules, searches: &[SearchRule]) -> Result<(), Problem> {
     let json = serde_json::to_string(searches)?;
     let json = (!searches.is_empty()).then_some(json.as_str());

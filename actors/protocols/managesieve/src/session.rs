@@ -2,7 +2,7 @@
 //!
 //! If it crashes, the current command gets `NO (TRYLATER)`; its change is made wholly or not at all.
 //!
-//! An app password for IMAP opens it too, because mail clients send the same password to both.
+//! An app password for IMAP also works for ManageSieve, because mail clients send the same password to both.
 
 use std::{fmt::Display, net::SocketAddr, sync::Arc};
 
@@ -200,12 +200,12 @@ async fn execute(
             ProposeError::Rejected(Rejected::NoSuchScript) => ScriptRefusal::Missing,
             ProposeError::Rejected(Rejected::Exists(_)) => ScriptRefusal::Exists,
             ProposeError::Rejected(Rejected::ScriptIsActive) => ScriptRefusal::Active,
-            // The protocol has checked the name and the size.
+            // The protocol has checked the name and the size, so `TooLarge` can only mean too many scripts.
             ProposeError::Rejected(Rejected::TooLarge { .. }) => ScriptRefusal::TooMany,
             why => temporary(why),
         })?;
     parts.logins.directory.script_failures.forget(account);
-    // Whoever steals a password often adds a redirect.
+    // Record the change in the account's history, because whoever steals a password often adds a redirect.
     parts
         .logins
         .recorder
@@ -228,7 +228,7 @@ fn prepare(
     request: ScriptRequest,
 ) -> Result<Prepared, ScriptRefusal> {
     use Prepared::{Answer, Change};
-    // Also before a change, so that the committer need not wait for the disk.
+    // The list is also read before a change, so that the committer need not wait for the disk.
     let list = script_list(view, tenant, account).map_err(temporary)?;
     if let ScriptRequest::Check(source) | ScriptRequest::Put(_, source) = &request {
         crate::check(source).map_err(|why| ScriptRefusal::Invalid(why.to_string()))?;

@@ -31,7 +31,7 @@ pub enum Audience {
 }
 
 impl Audience {
-    /// The senders that it includes, for a receipt.
+    /// The senders that this audience includes, for a receipt.
     pub(crate) fn in_words(self) -> &'static str {
         match self {
             Self::Colleagues => "colleagues",

@@ -15,7 +15,7 @@ pub fn get(rules: &MailRules) -> Option<String> {
     annotation::get(rules, NAME)
 }
 
-/// Replaces or removes it. The rest of the script is made anew when the rules are saved.
+/// Replaces or removes the HTML of the vacation reply. The rest of the script is made anew when the rules are saved.
 pub fn set(rules: &mut MailRules, html: Option<&str>) {
     annotation::set(rules, NAME, html);
 }

@@ -23,7 +23,7 @@ include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 /// The prefix of files that are read from `web.assets`.
 const DIRECTORY_PREFIX: &str = "/assets/directory";
 
-/// Only our own files run, and no text can become markup.
+/// The Content Security Policy of the pages: only our own files run, and no text can become markup.
 const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; \
     img-src 'self' blob: data:; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'";
@@ -31,7 +31,7 @@ const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'sel
 /// The service worker of the app.
 const WORKER: &str = "worker.js";
 
-/// The first segments of the app's paths. `ui/shared/app-pages.ts` has the same.
+/// The first segments of the app's paths. `ui/shared/app-pages.ts` has the same list.
 const APP_PAGES: [&str; 8] = [
     "mail", "calendar", "tasks", "contacts", "files", "settings", "rules", "devices",
 ];
@@ -92,8 +92,8 @@ pub(crate) async fn respond(site: &Site, request: &Request) -> Result<Response, 
     Ok(response)
 }
 
-/// Only the app has policies of Trusted Types: for the address of its service worker, and for the constant templates of the
-/// calendar's library.
+/// The Content Security Policy for a page. Only the app has policies of Trusted Types: for the address of its service worker, and
+/// for the constant templates of the calendar's library.
 fn policy(name: &str) -> String {
     let rest = match name {
         "app.html" => {
@@ -111,14 +111,14 @@ pub(crate) fn not_found() -> Problem {
     Problem::not_found("there is nothing at this path")
 }
 
-/// Whether it stays within the directory, and is not a page. Nothing is decoded.
+/// Whether a name is that of an asset file: it stays within the directory, and is not a page. Nothing is decoded.
 fn is_file_name(name: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "./_-".contains(c);
     let is_visible = |segment: &str| !segment.is_empty() && !segment.starts_with('.');
     name.chars().all(is_plain) && name.split('/').all(is_visible) && !name.ends_with(".html")
 }
 
-/// The console itself decides what it shows for a path.
+/// Whether a path is answered with the console's page. The console itself decides what it shows for a path.
 fn is_console_page(path: &str) -> bool {
     match path.split('/').nth(1) {
         None | Some("" | "api" | "assets") => path == "/",
@@ -142,7 +142,7 @@ fn embedded(name: &str, accepts_gzip: bool) -> Option<Response> {
     let (_, gzip) = FILES.iter().find(|(known, _)| *known == name)?;
     let content = match accepts_gzip {
         true => Bytes::from_static(gzip),
-        // Without the header and the trailer of gzip.
+        // Inflate the data between the header and the trailer of gzip.
         false => miniz_oxide::inflate::decompress_to_vec(gzip.get(10..gzip.len() - 8)?)
             .ok()?
             .into(),

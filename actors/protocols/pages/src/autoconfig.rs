@@ -142,7 +142,7 @@ fn mail_ports(listeners: &ListenerTable, site: &Site) -> Vec<MailPort> {
 struct MailSetup {
     host: DomainName,
     domain: DomainName,
-    /// Escaped for XML.
+    /// The email address that the client has asked about, escaped for XML.
     address: Option<String>,
     ports: Vec<MailPort>,
     /// Where others reach a web listener with TLS. Its path is empty.
@@ -152,7 +152,7 @@ struct MailSetup {
 }
 
 impl MailSetup {
-    /// For the address in the query, or else for the domain of the host name.
+    /// The settings for the address in the query, or else for the domain of the host name.
     async fn asked_for(listeners: &ListenerTable, site: &Site, request: &Request) -> Result<Self, Problem> {
         let host = request.host();
         match request.query().find(|(name, _)| name == "emailaddress") {
@@ -209,7 +209,7 @@ impl MailSetup {
         url.ok_or_else(|| Problem::not_found("this needs a public web listener with TLS, or web.url"))
     }
 
-    /// draft-ietf-mailmaint-autoconfig
+    /// The settings in Thunderbird's format. draft-ietf-mailmaint-autoconfig
     fn thunderbird(&self) -> Response {
         let Self { host, domain, .. } = self;
         let mut servers = String::new();
@@ -249,7 +249,7 @@ impl MailSetup {
             }));
         }
 
-        // The draft allows 60 and 20 characters.
+        // The draft allows 60 characters for the display name, and 20 for the short name.
         let name = domain.as_str();
         let text = format!(
             "<clientConfig version=\"1.1\"><emailProvider id=\"{domain}\"><domain>{domain}</domain>\n\
@@ -259,7 +259,7 @@ impl MailSetup {
         xml("text/xml; charset=utf-8", &text)
     }
 
-    /// MS-OXDSCLI §2.2.4
+    /// The settings in Outlook's Autodiscover format. MS-OXDSCLI §2.2.4
     fn outlook(&self) -> Response {
         let (host, address) = (&self.host, self.address.as_deref().unwrap_or_default());
         let mut servers = String::new();
@@ -285,7 +285,7 @@ impl MailSetup {
         xml(XML, &text)
     }
 
-    /// MS-ASCMD §2.2.1.1
+    /// The settings in ActiveSync's Autodiscover format. MS-ASCMD §2.2.1.1
     fn mobilesync(&self) -> Result<Response, Problem> {
         let (url, address) = (self.url(ACTIVESYNC)?, self.address.as_deref().unwrap_or_default());
         let text = format!(
@@ -298,7 +298,7 @@ impl MailSetup {
         Ok(xml(XML, &text))
     }
 
-    /// A configuration profile. The device asks for what it lacks.
+    /// The settings as an Apple configuration profile. The device asks the user for whatever the profile lacks.
     fn apple(&self) -> Result<Response, Problem> {
         let [incoming, .., outgoing @ MailPort { protocol: "SMTP", .. }] = self.ports.as_slice() else {
             return Err(Problem::not_found(

@@ -1,6 +1,7 @@
 //! Fetches the remote images of mail for the webmail, so that their servers learn neither the address nor the browser of a reader.
 //!
-//! Senders choose the URLs. So each request passes the guard of webhooks, and only what begins like a raster image is passed on.
+//! Senders choose the URLs. So each request is checked against private addresses like a webhook's, and only what begins like a
+//! raster image is passed on.
 
 use std::{sync::Arc, time::Duration};
 
@@ -32,10 +33,10 @@ const IMAGE: Download = Download {
     time: Duration::from_secs(15),
 };
 
-/// Images that are being fetched or sent. They are in memory, so this bounds it.
+/// The most images that are being fetched or sent at once. They are held in memory, so this limit bounds memory use.
 const MAX_IN_ALL: usize = 32;
 const MAX_PER_ACCOUNT: usize = 6;
-/// How long further ones wait: a newsletter asks for dozens at once.
+/// How long a request waits when the limit is reached. A newsletter asks for dozens of images at once.
 const WAIT_TIME: Duration = Duration::from_secs(30);
 
 /// The route of `/mail/remote-image`. Copies share the limits.
@@ -115,7 +116,7 @@ impl ImageProxy {
         Ok(response)
     }
 
-    /// Waits for the account's limit first, so that one account cannot fill the queue of all.
+    /// Waits for the permits to fetch an image. The account's permit comes first, so that one account cannot fill the shared queue.
     async fn turn(&self, account: AccountId) -> Result<[OwnedSemaphorePermit; 2], Problem> {
         let own = self.per_account.of(account).acquire_owned().await?;
         let shared = Arc::clone(&self.in_all).acquire_owned().await?;
@@ -164,7 +165,7 @@ fn image_type(bytes: &[u8]) -> Option<&'static str> {
             b'f' | b's',
             ..,
         ] => Some("image/avif"),
-        // The size of the second header tells it from text that begins with these letters.
+        // The size of BMP's second header distinguishes an image from text that begins with "BM".
         [b'B', b'M', ..] if matches!(bytes.get(14..18), Some([12..=124, 0, 0, 0])) => Some("image/bmp"),
         [0, 0, 1, 0, 1..=255, 0, ..] => Some("image/x-icon"),
         _ => None,

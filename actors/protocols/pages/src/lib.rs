@@ -53,7 +53,7 @@ impl Route for AcmeChallenges {
     }
 }
 
-/// Mail clients write these paths in any case.
+/// Routes a request. Paths are compared in lower case, because mail clients write them in any case.
 async fn respond(ports: &ListenerTable, site: &Site, mut request: Request) -> Result<Response, Problem> {
     match request.head.uri.path().to_ascii_lowercase().as_str() {
         path if path.starts_with(discovery::CHALLENGES) => discovery::challenge(site, request).await,

@@ -14,7 +14,7 @@ use message::{EmailAddress, MessageId, list::TokenPurpose};
 use operation_schema::{Problem, ProblemKind};
 use queue::moderation::{HeldPost, decide};
 
-/// Octets of a form.
+/// The largest form, in bytes.
 const MAX_FORM: usize = 4096;
 
 pub(crate) async fn respond(site: &Site, mut request: Request) -> Result<Response, Problem> {
@@ -83,7 +83,7 @@ async fn follow(site: &Site, path: &str, form: Option<&[u8]>) -> Result<(String,
             "<button name=List-Unsubscribe value=One-Click>Unsubscribe</button>",
         )),
         (None, Some(_)) => {
-            // Written even if this node does not know the member: it may be behind its cluster.
+            // The removal is proposed even if this node does not know the member, because the node may be behind its cluster.
             let known = list.member(admin, member).await?;
             admin.propose(list.removal(member)).await?;
             let Some(known) = known else {

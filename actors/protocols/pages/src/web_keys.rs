@@ -17,7 +17,7 @@ use crate::discovery::local_domain;
 pub(crate) const PREFIX: &str = "/.well-known/openpgpkey/";
 const HASH_CHARACTERS: usize = 32;
 
-/// The domain is in the path, or else it is the host. `path` is in lower case.
+/// Answers a request to the Web Key Directory. The domain is in the path, or else it is the host. `path` is in lower case.
 pub(crate) async fn respond(site: &Site, request: &Request, path: &str) -> Result<Response, Problem> {
     let segments = Vec::from_iter(path.trim_start_matches(PREFIX).split('/'));
     let mut response = match segments[..] {
@@ -28,14 +28,14 @@ pub(crate) async fn respond(site: &Site, request: &Request, path: &str) -> Resul
         _ => return Err(no_key()),
     };
 
-    // For programs that run in a browser.
+    // Allow any origin (CORS), for programs that run in a browser.
     response
         .headers_mut()
         .insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
     Ok(response)
 }
 
-/// It is empty, and tells programs that the domain has a directory.
+/// The directory's policy file. It is empty, and tells programs that the domain has a Web Key Directory.
 async fn policy(site: &Site, domain: &str) -> Result<Response, Problem> {
     local_domain(site, domain).await?;
     Ok(http::whole(StatusCode::OK, "text/plain", Bytes::new()))
@@ -53,7 +53,7 @@ async fn key(site: &Site, domain: &str, hash: &str) -> Result<Response, Problem>
         .await?
         .ok_or_else(no_key)?;
 
-    // The next holder of an address must not get mail that only the last one can read.
+    // The next holder of an address must not get mail that only the previous holder can decrypt.
     if !directory::current_snapshot(&site.admin)
         .await?
         .is_own_address(key.account, &key.address)

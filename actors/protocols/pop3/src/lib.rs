@@ -54,7 +54,7 @@ struct Checkpoint {
     opened: Option<MailboxKey>,
     /// Locks the mailbox as long as the connection exists.
     lease: Arc<Lease>,
-    /// Locks it on the other nodes of a cluster.
+    /// Locks the mailbox on the other nodes of a cluster.
     cluster_lock: Option<Arc<NamedLock>>,
 }
 
@@ -260,7 +260,7 @@ impl Pop3Session {
             Pop3Event::Retrieve { uid, part } => {
                 let part = self.retrieve(uid, part).await?;
                 self.state.server.answer_message(part);
-                // TOP can end before the last part.
+                // Drop the retrieval once the reply is complete. TOP can end before the message's last part.
                 self.retrieval.take_if(|_| !self.state.server.has_more());
             }
             Pop3Event::Remove(removed) => {

@@ -20,13 +20,13 @@ use tokio::time::Instant;
 
 use super::Pop3Session;
 
-/// The time for opening a mailbox.
+/// The timeout for opening a mailbox.
 const OPEN_LIMIT: Duration = Duration::from_secs(30);
 
-/// How often the actor of the mailbox is asked within that time.
+/// The most attempts to ask the mailbox's actor within `OPEN_LIMIT`.
 const OPEN_ATTEMPTS: usize = 3;
 
-/// Messages that one command of the store removes.
+/// The most messages that one store command removes.
 const EXPUNGE_AT_ONCE: usize = 500;
 
 /// A lease that lives as long as the connection. Its reference is weak, because the state of the connection contains the lease.
@@ -110,7 +110,7 @@ impl Pop3Session {
         let actor = (self.parts.mailboxes)(mailbox);
         let deadline = Instant::now() + OPEN_LIMIT;
 
-        // An actor that dies does not answer. The request can be repeated, and starts the next one.
+        // An actor that dies does not answer. The request can be retried, which starts a new actor.
         for _ in 0..OPEN_ATTEMPTS {
             let lease = Arc::downgrade(&self.state.lease);
             let left = deadline.saturating_duration_since(Instant::now());

@@ -11,7 +11,7 @@ use super::Pop3Session;
 
 /// The message that is being sent.
 pub(super) struct Retrieval {
-    /// The header fields that its delivery has added.
+    /// The header fields that the message's delivery has added.
     prefix: Bytes,
     chunks: u32,
     reader: BlobReader,

@@ -8,7 +8,7 @@ use hyper::StatusCode;
 use operation_schema::Problem;
 use tenancy::branding::{BrandingRow, of_host};
 
-/// A host that is not known gets the answer of one without branding.
+/// Answers with the branding for the request's host. An unknown host gets the same answer as a host without branding.
 pub(crate) async fn show(site: &Site, request: &Request) -> Result<Response, Problem> {
     let branding = of_host(&site.admin, &request.host()).await?;
     let row = BrandingRow::new(branding, "/api/v1/branding/logo".to_owned());

@@ -12,14 +12,14 @@ use super::paging::Paging;
 pub(crate) struct Endpoint {
     pub(crate) operation: &'static Registered,
     pub(crate) route: HttpRoute,
-    /// The fields of its request; those of a list include `limit` and `after`.
+    /// The fields of the operation's request. For a list they include `limit` and `after`.
     pub(crate) fields: Vec<Field>,
-    /// Set if it answers a list.
+    /// How the answer is paged; `None` unless the operation answers with a list.
     pub(crate) paging: Option<Paging>,
     segments: Vec<&'static str>,
 }
 
-/// All of them.
+/// All operations that have a route.
 pub(crate) struct Endpoints(pub(crate) Vec<Arc<Endpoint>>);
 
 /// A path that exists.
@@ -79,7 +79,7 @@ impl Endpoints {
         })
     }
 
-    /// What reads the object that a change is about: GET of its path, or of the nearest one above.
+    /// The endpoint that reads the object which a change is about: GET of the same path, or of the nearest parent path.
     pub(crate) fn reader(&self, resource: &Resource) -> Option<Arc<Endpoint>> {
         let lengths = (1..=resource.segments.len()).rev();
         let mut endpoints = lengths
@@ -88,7 +88,7 @@ impl Endpoints {
         endpoints.find(|endpoint| endpoint.is_read() && endpoint.route.produces.is_none())
     }
 
-    /// Those of a path. `/queue/hold` is not a case of `/queue/{message}`.
+    /// The endpoints that match a path. Fixed segments win over parameters: `/queue/hold` does not match `/queue/{message}`.
     fn at(&self, segments: &[String]) -> Vec<Arc<Endpoint>> {
         let fitting = self.0.iter().filter(|endpoint| endpoint.fits(segments));
         let mut found: Vec<_> = fitting.cloned().collect();
@@ -121,17 +121,17 @@ impl Endpoint {
         self.route.method == "GET"
     }
 
-    /// Whether it answers 201.
+    /// Whether the operation creates something, and so answers with 201.
     pub(crate) fn creates(&self) -> bool {
         self.name().ends_with(" add")
     }
 
-    /// The fields that are in its path.
+    /// The names of the fields that are parameters in the endpoint's path.
     pub(crate) fn parameters(&self) -> impl Iterator<Item = &'static str> {
         self.segments.iter().copied().filter_map(parameter)
     }
 
-    /// These fields with their values.
+    /// The path parameters with their values in a request's path.
     pub(crate) fn arguments<'r>(
         &self,
         resource: &'r Resource,
@@ -165,7 +165,7 @@ impl Resource {
 }
 
 impl Target {
-    /// Whether a session may need a proof for it.
+    /// Whether a web session may have to re-authenticate for this request.
     pub(crate) fn may_be_sensitive(&self) -> bool {
         match self {
             Self::Operation(endpoint) => {
@@ -182,7 +182,7 @@ impl Target {
         }
     }
 
-    /// Whether its body may be as large as a message: it sends mail, or takes a file.
+    /// Whether the request's body may be as large as a message: it sends mail, or takes a file.
     pub(crate) fn takes_large_body(&self) -> bool {
         matches!(self, Self::Operation(it) if it.route.scope == Scope::MailSend || it.route.consumes.is_some())
     }

@@ -45,7 +45,7 @@ impl EventStreams {
         let node = node.clone();
         let (hub_actor, hub) = child::<EventHub>("events", Restart::Permanent, move |_| node.clone());
         let streams = Streams::new("streams");
-        // Many restarts are allowed: mail does not depend on it.
+        // Many restarts are allowed: mail does not depend on event streams.
         let branch = Supervisor::new("web", Strategy::OneForOne).intensity(1_000, Duration::from_secs(60));
         (branch.child(hub_actor).child(&streams), Self { hub, streams })
     }
@@ -113,7 +113,7 @@ fn read_query(
         topic: (tenant, account.or(own)),
         holder: (tenant, own.or(caller.account.map(|(_, account)| account))),
         types,
-        // A browser that reconnects repeats the query, so the header field is newer.
+        // A browser that reconnects repeats the query, so `Last-Event-ID` is newer and takes precedence.
         after: request.header("last-event-id").map(str::to_owned).or(after),
     };
     Ok((interest, path))

@@ -30,7 +30,7 @@ use super::Api;
 
 /// How long a key is remembered.
 const RETENTION: Duration = Duration::from_secs(24 * 3600);
-/// Bytes of a key.
+/// The longest `Idempotency-Key`, in bytes.
 const MAX_KEY: usize = 255;
 /// Bytes by which a remembered response may be larger than its request.
 const MAX_GROWTH: usize = 8 << 10;
@@ -39,7 +39,8 @@ const MAX_GROWTH: usize = 8 << 10;
 pub(crate) struct IdempotencyKey {
     name: String,
     digest: [u8; 32],
-    /// Comes from the client's credential: the store alone does not reveal a new token in a response.
+    /// The key that encrypts the stored response. It is derived from the client's credential, so the store alone does not reveal a
+    /// new token in a response.
     secret: [u8; 32],
     max_response: usize,
 }
@@ -79,7 +80,7 @@ impl IdempotencyKey {
         }))
     }
 
-    /// Makes the change, unless it was made.
+    /// Makes the change, unless a request with this key has made it before.
     pub(crate) async fn once(
         self,
         api: &Api,
@@ -110,7 +111,7 @@ impl IdempotencyKey {
             };
             Save::new(&IDEMPOTENT_REQUESTS, tenant, &self.name, &request)
         };
-        // The lock does not exclude a node that has not answered.
+        // The first write is conditional, because the lock does not exclude a node that has not answered.
         let first = save(None)?.replacing::<IdempotentRequest>(None)?;
         context.propose(Command::Save(first)).await?;
 
@@ -126,7 +127,7 @@ impl IdempotencyKey {
                 (save(self.seal(status, &body))?, http::whole(status, JSON, body))
             }
             StatusCode::INTERNAL_SERVER_ERROR => return Ok(response),
-            // It was refused, and may be tried again.
+            // The request was refused, so the key is deleted and may be used again.
             _ => (Save::delete(&IDEMPOTENT_REQUESTS, tenant, &self.name), response),
         };
         if let Err(why) = context.propose(Command::Save(last)).await {

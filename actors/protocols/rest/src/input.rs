@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use super::endpoints::{Endpoint, Resource};
 
-/// Values in a JSON body. Parsed, one takes up to 40 times the bytes of its text.
+/// The most values in a JSON body. A parsed value takes up to 40 times the bytes of its text.
 pub(crate) const MAX_VALUES: usize = 10_000;
 
 /// The format of limits, which are words such as `5GiB` and `none`, or numbers.
@@ -52,7 +52,7 @@ impl Input {
         let value = match kind {
             Kind::Switch => word.parse::<bool>().map_or(word.into(), Value::from),
             Kind::Number => word.parse::<u64>().map_or(word.into(), Value::from),
-            // Proxies log URLs.
+            // Passwords are refused in the URL, because proxies log URLs.
             Kind::Text(Some(format)) if format == PASSWORD => {
                 return Err(invalid(name, "must be in the body"));
             }

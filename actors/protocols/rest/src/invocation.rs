@@ -1,4 +1,5 @@
-//! The one place where a request over HTTP becomes a call of an operation: restriction, scope, tenant, rank and proof are checked here.
+//! The one place where a request over HTTP becomes a call of an operation: restriction, scope, tenant, rank and re-authentication
+//! are checked here.
 
 use std::sync::Arc;
 
@@ -122,7 +123,7 @@ impl Invocation {
         }
 
         let running = endpoint.operation.start(&client.context, &call, &fields);
-        // The operation has its own copy of the content, which may be a whole message.
+        // Free the content here: the operation has its own copy of the content, which may be a whole message.
         for content in endpoint.fields.iter().filter(|field| field.has_format(TEXT)) {
             fields.remove(&content.name);
         }
@@ -152,7 +153,7 @@ impl Invocation {
         Ok(Answered::File(download))
     }
 
-    /// The account that it is about.
+    /// The account that the request is about, if its path names one.
     fn account(&self) -> Option<EmailAddress> {
         if !self.endpoint.route.path.starts_with("/accounts/{address}") {
             return None;
@@ -162,7 +163,7 @@ impl Invocation {
         EmailAddress::parse_utf8(address.as_str()?).ok()
     }
 
-    /// The caller, if it may do this. A refusal never depends on what other tenants have.
+    /// Checks that the caller may run this operation, and returns the caller. A refusal never depends on what other tenants have.
     fn authorize(&self, client: &ApiClient, account: Option<&EmailAddress>) -> Result<Caller, Problem> {
         let route = self.endpoint.route;
         let name = self.endpoint.name();
@@ -173,7 +174,7 @@ impl Invocation {
             credential.access().require_unrestricted(name)?;
         }
 
-        // The body may have taken long to arrive.
+        // Check the credential again, because the body may have taken long to arrive.
         let current = credential.current().ok_or_else(revoked)?;
         let owner = account.and_then(|address| credential.as_owner_of(address));
         let caller = owner.filter(may).unwrap_or(current);
@@ -196,7 +197,7 @@ impl Invocation {
         }
 
         self.check_objects(&caller)?;
-        // A recovery address tells which mailbox to go for, so reading it needs the rank, too.
+        // A recovery address tells an attacker which mailbox to target, so reading it needs the rank, too.
         let shows_secrets = Scopes::MAIL.has(route.scope) || route.path.ends_with("/recovery");
         if let Some(address) = account
             && (!self.endpoint.is_read() || shows_secrets)
@@ -206,7 +207,7 @@ impl Invocation {
         Ok(caller)
     }
 
-    /// Asks for a proof instead of refusing, if the session has lost a role with the scope for this request.
+    /// Asks for re-authentication instead of refusing, if the session has lost a role with the scope for this request.
     fn unless_role_has_lapsed(&self, client: &ApiClient, refusal: Problem) -> Problem {
         let lapsed = client.credential.lapsed_role();
         let could_be_allowed = lapsed.is_some_and(|role| role.scopes().has(self.endpoint.route.scope));
@@ -260,7 +261,7 @@ fn includes(reach: &Reach, word: &str) -> bool {
         || domain().is_ok_and(|domain| reach.has_domain(&domain))
 }
 
-/// Joins the parts of an answer. A list is ended as soon as the page is full.
+/// Joins the parts of an answer. A listing is stopped as soon as the page is full.
 async fn collect(
     mut running: OperationFuture<'_>,
     mut parts: tokio::sync::mpsc::Receiver<String>,
@@ -296,7 +297,8 @@ async fn collect(
     Ok(Answered::Json(exit, answer.to_string()))
 }
 
-/// The error for a word that cannot be parsed begins with this word, in quotes.
+/// Adds the name of the faulty field to an error. The error for a word that cannot be parsed begins with that word in quotes, which
+/// identifies the field.
 fn name_field(problem: Problem, given: &Map<String, Value>) -> Problem {
     let is_quoted = |word: &str| problem.message.starts_with(&format!("{word:?}"));
     match given.iter().find(|(_, value)| words(value).any(is_quoted)) {

@@ -49,7 +49,7 @@ use self::{
     invocation::Invocation,
 };
 
-/// The beginning of all its paths.
+/// The beginning of all paths of the REST API.
 pub const PREFIX: &str = "/api/v1/";
 
 /// What the API keeps between requests, for all listeners.
@@ -57,9 +57,9 @@ pub const PREFIX: &str = "/api/v1/";
 pub struct Api {
     endpoints: OnceLock<Endpoints>,
     description: OnceLock<Bytes>,
-    /// Shared with JMAP, as is the next one.
+    /// The request limits. They are shared with JMAP.
     pub limits: Arc<RequestLimits>,
-    /// Audits the use of other people's mail.
+    /// Audits the use of other people's mail. It is shared with JMAP.
     pub mail_accesses: Arc<MailAccesses>,
     /// Requests with the same `Idempotency-Key` run one after the other.
     running_keys: KeyedSemaphore<String, 1>,
@@ -72,14 +72,14 @@ pub struct Api {
 /// What REST needs of the running server.
 #[derive(Clone)]
 pub struct RestContext {
-    /// What is kept between requests.
+    /// The state that the API keeps between requests.
     pub api: Arc<Api>,
     /// The actors of event streams.
     pub events: EventStreams,
 }
 
 impl Route for RestContext {
-    /// `docs` is a page.
+    /// Takes all paths of the API except `docs`, which is a web page.
     fn handles(&self, _: &Site, request: &Request) -> bool {
         let path = request.head.uri.path().strip_prefix(PREFIX);
         path.is_some_and(|path| path != "docs") || simple_login::handles(request) || mcp::handles(request)
@@ -90,7 +90,7 @@ impl Route for RestContext {
     }
 }
 
-/// Each handler is boxed, so that a request takes only the memory of its own.
+/// Passes a request to its handler. Each handler is boxed, so that a request takes only the memory of the handler that it uses.
 async fn route(rest: &RestContext, site: &Site, request: Request) -> Result<Response, Problem> {
     if simple_login::handles(&request) {
         return Ok(Box::pin(simple_login::respond(&rest.api, site, request)).await);
@@ -114,7 +114,7 @@ struct ApiClient {
     api: Arc<Api>,
     site: Site,
     credential: Credential,
-    /// Its store shows only the tenant of the client, or that in the path.
+    /// The context for operations. Its store shows only the client's tenant, or the tenant in the path.
     context: AdminContext,
     admission: Admission,
 }
@@ -150,18 +150,18 @@ async fn respond(rest: &RestContext, site: &Site, mut request: Request) -> Resul
     };
 
     let credential = authenticate_at(Entrance::Rest, site, &request)?;
-    // An undo reads the audit log before it comes to an operation.
+    // Refuse restricted tokens here, because an undo reads the audit log before it runs any operation.
     if matches!(target, Target::Undo(_)) {
         credential.access().require_unrestricted("an undo")?;
     }
     let admission = api.limits.admit(site, &credential)?;
-    // Without its role, the session would be told that the tenant does not exist.
+    // Ask for re-authentication now: without its role, the session would be told that the tenant does not exist.
     if resource.tenant.is_some() && credential.lapsed_role().is_some() {
         return login::ask_for_proof(site, &credential, invocation::lapsed_role());
     }
     let context = context_for(site, &credential, &admission);
     let context = narrow(context, resource.tenant.clone()).await?;
-    // An operator may ask about a tenant that is not loaded. Only the state of the server needs no accounts.
+    // Wait for the directory, because an operator may ask about a tenant that is not loaded yet. Only `status` needs no accounts.
     if path != "status" {
         directory::current_snapshot(&context).await?;
     }
@@ -188,7 +188,8 @@ async fn respond(rest: &RestContext, site: &Site, mut request: Request) -> Resul
     }
     let body = request.read(limit).await?;
     let key = IdempotencyKey::of(&client.credential, &request, &body)?;
-    // The stored answer may have a new token, and is repeated without running the operation.
+    // Check re-authentication before the idempotency key: a stored answer may contain a new token, and is replayed without running
+    // the operation.
     if key.is_some()
         && target.may_be_sensitive()
         && let Err(refusal) = client.credential.require_proof(Sensitivity::Sensitive, None)
@@ -266,9 +267,9 @@ impl ApiClient {
         };
         let wanted = wanted.to_str().unwrap_or_default();
 
-        // Held until the change is made, so that only one of the requests with this ETag finds it current.
+        // The lock is held until the change is made, so that only one of the requests with this ETag finds it current.
         let _locked = match wanted {
-            // It matches every state, and all tenants would wait for the same lock.
+            // `If-Match: *` takes no lock: it matches every state, and all tenants would wait for the same lock.
             "*" => None,
             tags => {
                 let turn = self.api.conditional.of(tags.to_owned()).acquire_owned().await?;

@@ -1,5 +1,5 @@
 //! Command lines over HTTP: those of the console's palette, and those that undo a change. Only operations with a route can be
-//! named, and they need the same rights as there.
+//! named, and they need the same rights as on their route.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ const STYLE: Style = Style::Terminal {
     colour: false,
 };
 
-/// `POST /commands`
+/// Handles `POST /commands`, which runs a command line.
 pub(crate) async fn command(client: &ApiClient, request: &Request, body: &[u8]) -> Result<Response, Problem> {
     let body = json_object(request, body)?;
     let line = body
@@ -47,7 +47,7 @@ pub(crate) async fn command(client: &ApiClient, request: &Request, body: &[u8]) 
     ))
 }
 
-/// `POST /changes/{receipt}/undo`
+/// Handles `POST /changes/{receipt}/undo`, which runs the command that undoes a change.
 pub(crate) async fn undo(client: &ApiClient, request: &Request, receipt: &str) -> Result<Response, Problem> {
     let unknown = || Problem::not_found(format!("receipt {receipt} is unknown or has expired"));
     let id: ReceiptId = receipt.parse().map_err(|_| unknown())?;

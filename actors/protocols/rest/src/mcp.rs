@@ -40,7 +40,7 @@ pub(crate) async fn respond(api: &Arc<Api>, site: &Site, mut request: Request) -
     }
     check_origin(&site.config, &request)?;
 
-    // A client whose POST has failed tries GET. If its token is wrong, that must be the answer to both.
+    // A client whose POST has failed tries GET. If its token is wrong, both must be refused for that reason.
     login::ready(site).await?;
     let credential = authenticate_at(Entrance::Mcp, site, &request)?;
     if request.head.method != Method::POST {

@@ -108,7 +108,7 @@ fn request(endpoint: &Endpoint, is_of_tenant: bool) -> Value {
         if let Some(one) = schema.get("items").filter(|_| is_in_path) {
             schema = one.clone();
         }
-        // A URL has no null.
+        // A parameter in a URL cannot be null, so only the first of its types is kept.
         if let Some(first) = schema.pointer("/type/0").cloned() {
             join(&mut schema, json!({"type": first}));
         }

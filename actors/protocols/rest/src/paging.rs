@@ -8,14 +8,14 @@ use operation_schema::{
 };
 use serde_json::{Map, Value, json};
 
-/// Items of a page if no number is given, and at most.
+/// The default and the maximum number of items on a page.
 const DEFAULT_LIMIT: u64 = 100;
 pub(crate) const MAX_LIMIT: u64 = 1000;
 
 /// How the list of an operation is divided.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Paging {
-    /// The operation answers pages.
+    /// The operation pages its answer by itself.
     Own,
     /// The operation continues after a value of its first column.
     FirstColumn,
@@ -32,7 +32,7 @@ pub(crate) struct PageCollector {
     seen: usize,
     items: Vec<Value>,
     next: Value,
-    /// What else the operation has in its page.
+    /// The other members of the operation's own page, besides its items.
     others: Map<String, Value>,
 }
 

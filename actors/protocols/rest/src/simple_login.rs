@@ -18,15 +18,16 @@ use serde_json::{Value, json};
 use crate::Api;
 
 const PATH: &str = "api/alias/random/new";
-/// The note repeats the URL, which can fill the 32 KiB of a request's head.
+/// The largest request body, in bytes. The note repeats the URL, which can fill the 32 KiB of a request's head.
 const MAX_BODY_BYTES: usize = 64 << 10;
 
-/// The path has two slashes at its beginning if the user has entered the server's URL with one at its end.
+/// Whether a request is for this route. The path begins with two slashes if the user has entered the server's URL with a trailing
+/// slash.
 pub(crate) fn handles(request: &Request) -> bool {
     request.head.uri.path().trim_start_matches('/') == PATH
 }
 
-/// Pages of any origin may ask, such as the web vault: the route takes no cookie.
+/// Answers a request. Pages of any origin may send it, such as Bitwarden's web vault, because the route takes no cookie.
 pub(crate) async fn respond(api: &Api, site: &Site, request: Request) -> Response {
     let mut response = match request.head.method.as_str() {
         "OPTIONS" => http::empty(StatusCode::NO_CONTENT),
@@ -65,7 +66,7 @@ async fn add(api: &Api, site: &Site, mut request: Request) -> Result<Response, P
         .map(|(_, host)| host.replace(is_unfit, ""));
     patch.description = note(&request.read(MAX_BODY_BYTES).await?)?;
 
-    // The body may have taken long to arrive.
+    // Check the credential again, because the body may have taken long to arrive.
     let caller = credential.current().ok_or_else(crate::invocation::revoked)?;
     let directory = site.logins.directory.snapshot();
     let address = caller.account.and_then(|(_, account)| directory.address(account));
@@ -137,7 +138,8 @@ fn shortened_note(note: &str) -> String {
     note
 }
 
-/// Clients show the member `error` to the user. The details of this server's own failures stay in its log.
+/// The response for an error. Clients show the member `error` to the user. The details of this server's own failures stay in its
+/// log.
 fn refusal(error: &Problem) -> Response {
     let mut response = http::problem(error);
     if response.status().is_client_error() {

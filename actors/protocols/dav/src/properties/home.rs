@@ -1,6 +1,7 @@
 //! Dead properties of the homes, where macOS keeps its default alarms and "my card".
 //!
-//! A home has no record. They are stored with its default collection, under keys that begin with [`HOME_PREFIX`].
+//! A home has no record of its own. Its properties are stored with its default collection, under keys that begin with
+//! [`HOME_PREFIX`].
 
 use groupware::{CollectionKind, HOME_PREFIX, Properties, PropertyChanges, User};
 

@@ -23,13 +23,13 @@ pub(super) struct LiveProperty {
     pub(super) source: LiveSource,
 }
 
-/// Gives `None` for a resource that does not have the property.
+/// A function that reads a live property. It returns `None` for a resource that does not have the property.
 type Getter = fn(&PropertySubject<'_>) -> Result<PropertyValue>;
 
 pub(super) enum LiveSource {
     /// The property is protected.
     Computed(Getter),
-    /// Clients may set it. It is stored under this key as plain text, which other protocols read too.
+    /// Clients may set the property. It is stored under this key as plain text, which other protocols read too.
     Stored(&'static str, Getter),
 }
 
@@ -43,7 +43,7 @@ impl LiveProperty {
         Ok(get(subject)?.map(with))
     }
 
-    /// Whether RFC 4918 defines it.
+    /// Whether `allprop` includes the property, which is the case if RFC 4918 defines it.
     pub(super) fn is_in_allprop(&self) -> bool {
         const OTHERS: [&str; 5] = [
             "resourcetype",
@@ -74,14 +74,14 @@ const fn stored(namespace: &'static str, name: &'static str, key: &'static str, 
     }
 }
 
-/// It is searched from the top, so those of items are first.
+/// All live properties. The table is searched from the top, so the properties of items come first.
 #[rustfmt::skip]
 pub(super) static LIVE: &[LiveProperty] = &[
     computed(DAV, "getetag", |it| text(it.resource.entity_tag())),
     computed(CALDAV, "calendar-data", |it| it.object_data(HomeKind::Calendars)),
     computed(CARDDAV, "address-data", |it| it.object_data(HomeKind::Contacts)),
     computed(CALDAV, "schedule-tag", |it| text(it.resource.item().and_then(|item| item.schedule_tag).map(|tag| format!("\"{tag}\"")))),
-    // RFC 4918
+    // The properties of WebDAV itself. RFC 4918
     computed(DAV, "resourcetype", |it| elements(Some(it.resource_types()))),
     computed(DAV, "getcontenttype", |it| text(it.resource.document().map(|item| &item.media_type))),
     computed(DAV, "getcontentlength", |it| it.content_length()),
@@ -90,7 +90,7 @@ pub(super) static LIVE: &[LiveProperty] = &[
     stored(DAV, "displayname", DISPLAY_NAME, |it| text(it.display_name()?)),
     computed(DAV, "supportedlock", |it| elements(it.resource.files().map(|_| locks::supported()))),
     computed(DAV, "lockdiscovery", |it| elements(locks::discover(it.reader, it.resource)?)),
-    // RFC 3253, RFC 4331, RFC 6578
+    // Reports, quotas and synchronisation. RFC 3253, RFC 4331, RFC 6578
     computed(DAV, "supported-report-set", |it| elements(Some(it.reports()))),
     computed(DAV, "quota-used-bytes", |it| text(it.quota()?.map(|(used, _)| used))),
     computed(DAV, "quota-available-bytes", |it| text(it.quota()?.and_then(|(_, available)| available))),
@@ -99,7 +99,7 @@ pub(super) static LIVE: &[LiveProperty] = &[
         ResourceKind::Inbox(_) => text(Some("empty")),
         _ => text(it.resource.synchronized().map(|it| sync_token(it, it.sync_point()))),
     }),
-    // RFC 3744, RFC 5397
+    // Access control and principals. RFC 3744, RFC 5397
     computed(DAV, "current-user-principal", |it| hrefs(Some([it.session().principal_url(it.session().user.account)]))),
     computed(DAV, "principal-collection-set", |_| hrefs(Some(["/dav/principals/".to_owned()]))),
     computed(DAV, "owner", |it| hrefs(it.resource.owner().map(|owner| [it.session().principal_url(owner)]))),

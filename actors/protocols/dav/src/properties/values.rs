@@ -27,7 +27,7 @@ pub(super) type PropertyValue = Option<Vec<XmlNode>>;
 pub(super) struct PropertySubject<'a> {
     pub(super) reader: DavReader<'a>,
     pub(super) resource: &'a DavResource,
-    /// The stored properties, if it is a home.
+    /// The stored properties, if the resource is a home collection.
     pub(super) of_home: Properties,
     pub(super) data: &'a DataForm,
     pub(super) zone: Option<&'a TimeZone>,
@@ -86,7 +86,7 @@ impl PropertySubject<'_> {
         self.all_stored()?.get(key).map(String::as_str)
     }
 
-    /// When it was created and modified.
+    /// When the resource was created and last modified.
     pub(super) fn times(&self) -> Option<(Timestamp, Timestamp)> {
         let of_item = self
             .resource
@@ -106,7 +106,7 @@ impl PropertySubject<'_> {
             _ => return Ok(self.stored(DISPLAY_NAME).map(String::from)),
         };
         let (name, owner) = (collection.display_name(), collection.owner());
-        // Most calendars have the same name. A grantee sees whose it is, until it gives it a name of its own.
+        // Most calendars have the same name. So a grantee also sees the owner in the name, until the grantee renames the calendar.
         if !collection.is_own()
             && self
                 .reader
@@ -170,7 +170,7 @@ impl PropertySubject<'_> {
             })
     }
 
-    /// The octets that the owner has used, and may still use. Only those who can add something see them.
+    /// The bytes that the owner has used, and may still use. Only those who can add something see them.
     pub(super) fn quota(&self) -> Result<Option<(u64, Option<u64>)>> {
         if self.session().is_restricted() {
             return Ok(None);
@@ -189,7 +189,7 @@ impl PropertySubject<'_> {
         let (Some(collection), Some(item)) = (self.resource.collection(), self.resource.document()) else {
             return Ok(None);
         };
-        // Others get only the times of a private event, and a card may be converted.
+        // Measure the text as it is sent: other users get only the times of a private event, and a card may be converted.
         if collection.hides(item) || collection.kind == CollectionKind::Contacts {
             return text(Some(self.reader.object(collection, item, false)?.len()));
         }
@@ -286,7 +286,7 @@ impl PropertySubject<'_> {
         }))
     }
 
-    /// Of an inbox: the calendar that gets the invitations. RFC 6638 §9.2
+    /// For a scheduling inbox, the URL of the calendar that gets the invitations. RFC 6638 §9.2
     pub(super) fn default_calendar_url(&self) -> Result<Option<String>> {
         let ResourceKind::Inbox(owner) = self.resource.kind else {
             return Ok(None);
@@ -308,7 +308,7 @@ impl PropertySubject<'_> {
         Ok(calendars.into_iter())
     }
 
-    /// The same for the user's own principal: nobody sees whose delegate another user is.
+    /// Like [`Self::first_calendars`], but only for the user's own principal: nobody sees whose delegate another user is.
     fn delegated(&self) -> Result<Option<impl Iterator<Item = Collection>>> {
         let is_own = self.principal() == Some(self.session().user.account);
         let calendars = is_own.then(|| self.first_calendars()).transpose()?;

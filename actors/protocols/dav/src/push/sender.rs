@@ -37,13 +37,13 @@ use crate::{
 
 /// Changes within this time after a message are announced together by the next.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The same for a collection without subscriptions, so that a series of changes does not cost a read each.
+/// The pause after a change in a collection without subscriptions, so that a series of changes does not cost one read each.
 const SHORT_PAUSE: Duration = Duration::from_millis(50);
-/// Collections of a tenant that are handled at once, and requests for each of them.
+/// The most collections of a tenant that are handled at once, and the most requests for each of them.
 const PARALLEL_COLLECTIONS: usize = 64;
 const PARALLEL_REQUESTS: usize = 4;
 
-/// What its tasks send it.
+/// Messages to the [`PushSender`], from its own tasks.
 pub enum Msg {
     /// These collections have changed.
     Changed(BTreeSet<MailboxKey>, Reply<()>),
@@ -51,10 +51,10 @@ pub enum Msg {
     Sent(MailboxKey),
 }
 
-/// The actor.
+/// The actor that sends WebDAV Push messages for changed collections.
 pub struct PushSender;
 
-/// Its state.
+/// The state of the [`PushSender`].
 pub struct State {
     groupware: Groupware,
     pool: ConnectionPool,
@@ -64,7 +64,7 @@ pub struct State {
 
 #[derive(Default)]
 struct PushQueue {
-    /// The collections that have changed, in order, and the same as a set.
+    /// The collections that have changed, in order, and the same collections as a set.
     waiting: VecDeque<MailboxKey>,
     is_waiting: BTreeSet<MailboxKey>,
     running: BTreeSet<MailboxKey>,
@@ -113,7 +113,7 @@ impl Actor for PushSender {
     }
 }
 
-/// Passes the groups to the actor one by one, so that its queue never holds more than one.
+/// Passes the committed groups of the change feed to the actor one by one, so that its mailbox never holds more than one.
 async fn follow(mut changes: Changes, sender: Address<Msg>) {
     while let Some(next) = changes.next().await {
         let Feed::Committed(group) = next else { continue };
@@ -130,7 +130,7 @@ async fn follow(mut changes: Changes, sender: Address<Msg>) {
 }
 
 impl State {
-    /// Starts the first waiting collection of a tenant that is not running, unless too many are.
+    /// Starts sending for a tenant's first waiting collection that is not already in progress, unless too many are in progress.
     fn start_next(&mut self, ctx: &Context<Msg>, tenant: TenantId) {
         let queue = self.tenants.entry(tenant).or_default();
         let has_room = queue.running.len() < PARALLEL_COLLECTIONS;

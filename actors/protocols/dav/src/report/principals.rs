@@ -21,11 +21,11 @@ use crate::{
 };
 
 const MAX_MATCHES: usize = 200;
-/// Accounts that are described on one page.
+/// The most accounts that are described on one page.
 const BATCH: usize = 50;
-/// The most octets of properties in the answer to expand-property, whose size grows exponentially with its depth.
+/// The most bytes of properties in the answer to expand-property, whose size grows exponentially with its depth.
 const MAX_EXPANSION: usize = 4 << 20;
-/// What each property counts for at least, since it takes reads of the store.
+/// The minimum number of bytes that each property counts towards [`MAX_EXPANSION`], because each property takes reads of the store.
 const MIN_COST: usize = 2 << 10;
 
 /// The properties that can be searched, and their descriptions.

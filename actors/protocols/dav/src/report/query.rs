@@ -14,7 +14,7 @@ use crate::{
     session::DavReader,
 };
 
-/// Clients forget the Depth field, so the report on a collection is always about its members.
+/// Writes the items that match a query. Clients forget the Depth field, so the report on a collection is always about its members.
 pub(super) fn matching(
     requested: PropertyRequest,
     resource: DavResource,

@@ -20,23 +20,23 @@ use crate::{
     session::DavReader,
 };
 
-/// Changes that are read at once.
+/// The number of changes that are read at once.
 const BATCH: usize = 200;
-/// An answer is truncated after so many removals, whose names are in memory.
+/// An answer is truncated after this many removals, because their names are kept in memory.
 const MAX_REMOVALS: usize = 5000;
 
 struct ChangeListing {
     requested: PropertyRequest,
     resource: DavResource,
     collection: MailboxId,
-    /// The end of the last batch.
+    /// The position in the index of changes at which the last batch ended.
     since: Option<SyncPoint>,
     has_more: bool,
-    /// The items of that batch that did not fit into the last page.
+    /// The items of the last batch that did not fit into the last page.
     pending: VecDeque<Uid>,
     /// How many more changes the client accepts.
     limit: usize,
-    /// A name may have been removed several times, but is reported once.
+    /// The names whose removal has been reported. A name may have been removed several times, but is reported once.
     removed: HashSet<String>,
 }
 
@@ -66,7 +66,7 @@ impl ChangeListing {
         loop {
             let token = || self.since.map(|point| sync_token(&collection, point));
             if let Some(id) = self.pending.pop_front() {
-                // If it is gone, its removal is a later change.
+                // If the item is gone, skip it: its removal comes as a later change.
                 if let Some(item) = reader.store.item_by_id(&collection, id)? {
                     page.add(
                         &self

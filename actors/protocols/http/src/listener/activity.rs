@@ -23,7 +23,7 @@ use tokio::{
 
 use crate::http::WaitingMark;
 
-/// A client must send or read so many bytes of a body within `web.timeout`.
+/// A client must send or read at least this many bytes of a body within `web.timeout`.
 const PIECE: usize = 16 << 10;
 
 /// The open requests of a connection, and whether it is to end.
@@ -35,7 +35,8 @@ pub(super) struct Activity {
 
 struct Requests {
     count: u64,
-    /// By number: since when the response waits to be read; `None` while the server is working on it.
+    /// The open requests by their number, each with the time since which its response waits to be read. `None` while the server is
+    /// working on it.
     open: BTreeMap<u64, Option<Instant>>,
     last_end: Instant,
 }
@@ -68,7 +69,8 @@ impl Activity {
         self.requests().open.len()
     }
 
-    /// Returns when there was no request for so long, or a response was not read. Time before the call does not count.
+    /// Returns when there has been no request for `limit`, or a response has not been read for that long. Time before the call does
+    /// not count.
     pub(super) async fn stalled(&self, limit: Duration) {
         let mut since = Instant::now();
         while since.elapsed() < limit {
@@ -104,7 +106,7 @@ pub(super) struct OpenRequest {
 }
 
 impl OpenRequest {
-    /// The request stays open until this body is sent.
+    /// Wraps a response body, so that the request counts as open until the body is sent.
     pub(super) fn answer(self, body: UnsyncBoxBody<Bytes, io::Error>) -> WatchedBody {
         self.set_unread(Some(Instant::now()));
         WatchedBody {
@@ -127,7 +129,7 @@ impl Drop for OpenRequest {
     }
 }
 
-/// The body of a response, in pieces. hyper asks for the next one when the client has room for it.
+/// The body of a response, in pieces. hyper asks for the next piece when the client has room for it.
 pub(super) struct WatchedBody {
     request: OpenRequest,
     body: UnsyncBoxBody<Bytes, io::Error>,

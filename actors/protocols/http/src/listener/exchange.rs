@@ -55,7 +55,7 @@ pub(super) fn answer(
     state.activity.waiting.clear();
     let site = state.listener.site.load_full();
     let (head, body) = request.into_parts();
-    // Octets of the body that the handler has not read. They matter only before HTTP/2.
+    // Count the bytes of the body that the handler has not read. They matter only in HTTP/1.
     let length = body
         .size_hint()
         .exact()
@@ -77,7 +77,7 @@ pub(super) fn answer(
         waiting: state.activity.waiting.clone(),
     };
     find_client(&mut request, &site.config.web);
-    // Boxed, or each of the futures below would have room for it as long as the handler waits.
+    // The request is boxed. Otherwise each nested future would reserve room for it for as long as the handler waits.
     respond(site, Box::new(request), unread, state, actor)
 }
 
@@ -99,7 +99,7 @@ async fn respond(
             .entry(name)
             .or_insert_with(|| value.clone());
     }
-    // In development, it would apply to all ports of localhost.
+    // No HSTS in development, where it would apply to all ports of localhost.
     if is_secure && site.config.server.profile.is_public() {
         http::set(
             &mut response,
@@ -107,8 +107,9 @@ async fn respond(
             "max-age=31536000",
         );
     }
-    // A proxy may see the end of chunks elsewhere, so nothing after them is a request. RFC 9112 §6.1
-    // If the body has not arrived, hyper closes without saying so, and the client's next request would fail.
+    // Close the connection after a chunked body: a proxy may see its end elsewhere, so nothing after it may count as a request (RFC
+    // 9112 §6.1). Also announce the close if the body is unread: hyper would close without saying so, and the client's next request
+    // would fail.
     if is_chunked || unread.load(Relaxed) > 0 {
         http::set(&mut response, header::CONNECTION, "close");
     }
@@ -129,7 +130,7 @@ async fn handle(
     if site.logins.limits.is_banned(request.peer.ip()) {
         return Err(Problem::not_allowed("your address is banned"));
     }
-    // A request that waits for mail must not delay a shutdown. One that changes something is finished.
+    // A request that waits for mail must not delay a shutdown. A request that changes something is allowed to finish.
     let is_read = request.head.method.is_safe();
     let mut handler = state.listener.router.respond(site, *{ request });
     let handled = tokio::select! {
@@ -144,7 +145,7 @@ async fn handle(
         Err(panic) => panic,
     };
 
-    // A call, because the actor may still be starting. It crashes instead of answering.
+    // Use a call, not a cast, because the actor may still be starting. The actor crashes instead of answering.
     let message = |reply| Msg::Panicked(panic.clone(), reply);
     if let Err(CallError::Unavailable) = actor.call(WebConnection::START_LIMIT, message).await {
         // The actor was parked after earlier panics, or has ended.

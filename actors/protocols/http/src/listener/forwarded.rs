@@ -1,6 +1,6 @@
 //! Finds the client behind a reverse proxy.
 //!
-//! Only the field that `web.client_header` names is read. A proxy passes the others on as the client wrote them.
+//! Only the field that `web.client_header` names is read. A proxy passes other such fields on as the client wrote them.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -32,7 +32,8 @@ pub(super) fn find_client(request: &mut Request, web: &WebConfig) {
     if is_proxy && names_client {
         client = named_client(headers, &web.client_header, &web.proxies);
     } else if is_proxy || client.is_loopback() {
-        // A proxy must not lend its address to everybody. By default nginx adds no field, but uses HTTP/1.0.
+        // If a proxy does not name its client, the client must not inherit the proxy's address. By default nginx adds no field, but
+        // uses HTTP/1.0.
         let has_sign = names_client || SIGNS_OF_A_PROXY.iter().any(|name| headers.contains_key(*name));
         if has_sign || request.head.version == Version::HTTP_10 {
             client = UNKNOWN;
@@ -43,9 +44,10 @@ pub(super) fn find_client(request: &mut Request, web: &WebConfig) {
     request.peer = SocketAddr::new(client, request.peer.port());
 }
 
-/// Each proxy appends its peer. What stands before the peer of the first proxy was written by the client.
+/// Finds the client's address in a forwarding field. Each proxy appends the address of its peer; entries before the first proxy's
+/// were written by the client, and are not trusted.
 fn named_client(headers: &HeaderMap, field: &str, proxies: &[Network]) -> IpAddr {
-    // As bytes, so that nothing in the client's part can make the proxy's part unreadable.
+    // The field is split as bytes, so that nothing in the client's part can make the proxy's part unreadable.
     let lines = headers.get_all(field).iter();
     let hops = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b','));
 

@@ -1,4 +1,4 @@
-//! What HTTP/1 and HTTP/2 have in common: the socket that hyper gets, and how long hyper may have it.
+//! What HTTP/1 and HTTP/2 have in common: the socket that hyper gets, and how long hyper may keep it.
 
 use std::{
     io,
@@ -16,7 +16,7 @@ use super::{GRACE, State};
 /// The largest header of a request, and the most output that waits for a response, in bytes.
 pub(super) const MAX_BUFFER: u32 = 32 << 10;
 
-/// Answers requests until the client is too slow or the listener ends. Requests that have begun are finished then.
+/// Answers requests until the client is too slow or the listener ends. Requests in progress are then still completed.
 pub(super) async fn drive<C: Future<Output = hyper::Result<()>>>(
     mut connection: Pin<&mut C>,
     shut_down: fn(Pin<&mut C>),
@@ -37,7 +37,8 @@ pub(super) async fn drive<C: Future<Output = hyper::Result<()>>>(
     }
 }
 
-/// Closing the connection is how a client of HTTP/1 ends a request that waits, so that is no failure.
+/// Converts hyper's result for a connection. An HTTP/1 client ends a long-polling request by closing the connection, so that is no
+/// failure.
 fn outcome(ended: hyper::Result<()>, state: &State) -> io::Result<()> {
     match ended {
         Err(why) if why.is_incomplete_message() && state.activity.waiting.is_set() => Ok(()),

@@ -34,11 +34,11 @@ use super::{
     socket::{Duplex, LentSocket, MAX_BUFFER, drive},
 };
 
-/// Requests at the same time on a connection of HTTP/2. RFC 9113 §6.5.2 recommends no fewer.
+/// The most concurrent requests on an HTTP/2 connection. RFC 9113 §6.5.2 recommends no fewer.
 const MAX_STREAMS: u32 = 100;
-/// Streams that a client may reset before they are handled (CVE-2023-44487), and streams with protocol errors.
+/// The most streams that a client may reset before they are handled (CVE-2023-44487), and the most streams with protocol errors.
 const MAX_RESETS: usize = 100;
-/// Bytes of bodies that a client of HTTP/2 may send ahead.
+/// The HTTP/2 flow control window: the bytes of request bodies that a client may send ahead.
 const WINDOW: u32 = 256 << 10;
 /// How long input is discarded after the last response.
 const LINGER: Duration = Duration::from_secs(10);
@@ -110,7 +110,7 @@ async fn handshake(
 
 async fn http(socket: LentSocket, is_http2: bool, state: &Arc<State>, actor: Address<Msg>) -> io::Result<()> {
     let shared = Arc::clone(state);
-    // Boxed, so that a connection does not keep the memory of a request after it.
+    // The future of each request is boxed, so that a connection does not keep its memory after the request.
     let service = service_fn(move |request| {
         exchange::answer(request, Arc::clone(&shared), actor.clone())
             .map(Ok::<_, Infallible>)
@@ -118,7 +118,7 @@ async fn http(socket: LentSocket, is_http2: bool, state: &Arc<State>, actor: Add
     });
     let socket = TokioIo::new(socket);
 
-    // Each version has a box of its own size.
+    // HTTP/1 and HTTP/2 are boxed separately, so that each takes only its own size.
     if is_http2 {
         let streams = Arc::new(Mutex::new(Tasks::nested()));
         let mut connection = Box::pin(
@@ -163,7 +163,8 @@ impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
     }
 }
 
-/// Closing with unread input resets the connection, and the client may lose the response that says why. RFC 9112 §9.6
+/// Discards remaining input for a while, and then closes. Closing with unread input would reset the connection, and the client may
+/// lose the response that says why. RFC 9112 §9.6
 async fn close(returned: oneshot::Receiver<Box<dyn Duplex>>) {
     let Ok(mut socket) = returned.await else {
         return;

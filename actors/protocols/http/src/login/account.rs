@@ -143,14 +143,14 @@ pub(super) async fn log_in(site: &Site, request: &mut Request) -> Result<Respons
     }
 }
 
-/// The answer to a right password that is not enough.
+/// The response to a correct password when a second factor is needed as well.
 pub(super) fn code_required() -> Response {
     let mut response = http::json(&json!({"code_required": true}));
     *response.status_mut() = StatusCode::ACCEPTED;
     response
 }
 
-/// The credential that a password is; `None` if it is wrong.
+/// Verifies a password, and returns its credential; `None` if the password is wrong.
 pub(super) async fn check_password(
     site: &Site,
     request: &Request,
@@ -220,7 +220,7 @@ impl OwnRequest {
         Self::with(authenticate(site, request)?, site, request)
     }
 
-    /// The same for a request that sets up a second factor.
+    /// Authenticates a request that sets up a second factor, which an overdue session may also send.
     fn for_setup(site: &Site, request: &Request) -> Result<Self, Problem> {
         Self::with(authenticate_for_setup(site, request)?, site, request)
     }
@@ -244,7 +244,8 @@ impl OwnRequest {
         })
     }
 
-    /// The same with the password in a field of its body: a stolen session must not be enough.
+    /// Authenticates a request, and checks the account's password in a field of its body, because a stolen session must not be
+    /// enough.
     pub(super) async fn confirmed(
         site: &Site,
         request: &mut Request,
@@ -291,7 +292,7 @@ pub(super) async fn change_password(site: &Site, request: &mut Request) -> Resul
     let address = address.ok_or_else(|| Problem::unauthorized("the account is deleted"))?;
     check_own_password(&context, &accounts::find(&context, &address).await?).await?;
     let password = chosen_by_owner(&context, account, password).await?;
-    // Hashing takes time, in which an administrator may have set another password.
+    // Authenticate again: hashing takes time, in which an administrator may have set another password.
     let is_remembered = authenticate(site, request)?.is_remembered();
     let (at, set) = (
         context.clone(),
@@ -312,7 +313,7 @@ pub(super) async fn change_password(site: &Site, request: &mut Request) -> Resul
     begin_session(site, request, user.remembered(is_remembered), "password").await
 }
 
-/// Nothing is stored before the user sends the secret back with a code.
+/// Proposes a new TOTP secret. Nothing is stored before the user sends the secret back with a code.
 pub(super) async fn propose_totp(site: &Site, request: &Request) -> Result<Response, Problem> {
     let own = OwnRequest::for_setup(site, request)?;
     let (secret, issuer) = (totp::new_secret(), &site.config.server.hostname);
@@ -328,8 +329,8 @@ pub(super) async fn propose_totp(site: &Site, request: &Request) -> Result<Respo
     ))
 }
 
-/// With `old_code`, the new factor replaces the old one. The other sessions of the account end: they began without a code of
-/// this device.
+/// Turns TOTP on. With `old_code`, the new factor replaces the old one. The other sessions of the account end: they began without a
+/// code of this device.
 pub(super) async fn enable_totp(site: &Site, request: &mut Request) -> Result<Response, Problem> {
     let (OwnRequest { owner, context, call }, form) = OwnRequest::for_setup(site, request)?
         .confirm(site, request, "password")
@@ -359,7 +360,7 @@ pub(super) async fn enable_totp(site: &Site, request: &mut Request) -> Result<Re
     Ok(http::json(&json!({"recovery_codes": codes})))
 }
 
-/// Whether the tenant of an account forbids turning its second factor off. That holds during the grace, too.
+/// Whether the tenant of an account forbids turning its second factor off. The rule also applies during the grace period.
 pub(super) fn must_keep_totp(site: &Site, account: AccountId) -> bool {
     site.logins
         .directory

@@ -1,5 +1,5 @@
-//! HTTP Basic authentication (RFC 7617), for JMAP, DAV and ActiveSync. Their clients send the password with every request;
-//! the authenticator remembers the right ones, so that this costs no hash.
+//! HTTP Basic authentication (RFC 7617), for JMAP, DAV and ActiveSync. Their clients send the password with every request; the
+//! authenticator caches correct passwords, so that they are not hashed again.
 
 use auth::{AppPassword, LoginName, Secret};
 use data_encoding::BASE64;
@@ -33,7 +33,7 @@ pub async fn ready(site: &Site) -> Result<(), Problem> {
 /// The account that sends a request, once this node is [`ready`]. A restricted app password is refused.
 ///
 /// # Errors
-/// The response that refuses it.
+/// Fails with the HTTP response that refuses the request.
 pub async fn basic(site: &Site, request: &Request, protocol: Protocol) -> Result<AccountId, Response> {
     let (account, credential) = log_in(site, request, protocol)
         .await
@@ -46,11 +46,11 @@ pub async fn basic(site: &Site, request: &Request, protocol: Protocol) -> Result
     }
 }
 
-/// Like [`basic`], but returns the credential, for whatever outlasts the request. It has an account.
-/// It may be a restricted app password, so the caller must keep to its [access](directory::DirectorySnapshot::access_of).
+/// Like [`basic`], but returns the credential, for whatever outlasts the request. The credential always has an account. It may be a
+/// restricted app password, so the caller must keep to its [access](directory::DirectorySnapshot::access_of).
 ///
 /// # Errors
-/// The response that refuses it.
+/// Fails with the HTTP response that refuses the request.
 pub async fn basic_credential(
     site: &Site,
     request: &Request,
@@ -75,7 +75,7 @@ async fn log_in(
     request: &Request,
     protocol: Protocol,
 ) -> Result<(AccountId, CredentialRef), Problem> {
-    // Before the challenge, so that the client does not send the password.
+    // Check for TLS before sending the challenge, so that the client does not send the password.
     if !request.is_secure && !request.peer.ip().is_loopback() {
         return Err(Problem::not_allowed("passwords are accepted only over HTTPS"));
     }

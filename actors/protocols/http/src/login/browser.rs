@@ -33,7 +33,8 @@ impl Cookie {
         }
     }
 
-    /// The same for a device that stays logged in. The cookie lasts as long as the session can; the server counts the idle days.
+    /// The variant of a cookie for a device that stays logged in. The cookie lasts as long as the session can; the server counts
+    /// the idle days.
     pub(super) const fn remembered(self) -> Self {
         Self {
             lifetime: "; Max-Age=31536000",
@@ -41,7 +42,8 @@ impl Cookie {
         }
     }
 
-    /// Says when the user of the session in this slot has last given a [proof](access::proof). It ends with the browser.
+    /// The cookie that says when the user of the session in this slot last [re-authenticated](access::proof). It ends when the
+    /// browser closes.
     pub(super) const fn proof(slot: u8) -> Self {
         Self {
             name: "angarium-proof",
@@ -60,7 +62,7 @@ impl Cookie {
 
     pub(super) fn of(&self, request: &Request) -> Option<CredentialSecret> {
         let wanted = self.full_name(request);
-        // HTTP/2 has a field for each cookie, and those of other applications need not be ASCII.
+        // HTTP/2 has a field for each cookie, and the cookies of other applications need not be ASCII.
         let fields = request.head.headers.get_all(COOKIE).into_iter();
         let mut pairs = fields.flat_map(|field| field.as_bytes().split(|octet| *octet == b';'));
         pairs.find_map(|pair| {
@@ -69,7 +71,7 @@ impl Cookie {
         })
     }
 
-    /// An empty value removes it.
+    /// Sets the cookie in a response. An empty value removes the cookie.
     pub(super) fn set(&self, request: &Request, value: &str, mut response: Response) -> Response {
         let secure = if request.is_secure { "; Secure" } else { "" };
         let lifetime = if value.is_empty() {
@@ -106,7 +108,8 @@ pub fn is_same_origin(request: &Request) -> bool {
     }
 }
 
-/// Changes and WebSockets must come from our own pages, and a body must be JSON or a plain file, which no form can send.
+/// Guards against CSRF: changes and WebSockets must come from our own pages, and a body must be JSON or a plain file, which no form
+/// can send.
 pub(super) fn check_forgery(request: &Request) -> Result<(), Problem> {
     let has = |name| request.head.headers.contains_key(name);
     if request.head.method.is_safe() && !has("sec-websocket-key") {

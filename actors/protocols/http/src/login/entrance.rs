@@ -13,7 +13,7 @@ pub enum Entrance {
     Jmap,
     /// CalDAV, CardDAV and WebDAV.
     Dav,
-    /// The endpoint for assistants. It takes only the tokens that were made for it, and those open nothing else.
+    /// The endpoint for assistants. It accepts only tokens that were made for it, and these tokens work nowhere else.
     Mcp,
 }
 

@@ -33,7 +33,7 @@ use crate::{
     http::{Request, Response},
 };
 
-/// Requests to the token endpoint at the same time: anybody can cause one.
+/// The most concurrent requests to the provider's token endpoint. There is a limit because anybody can cause such a request.
 const MAX_EXCHANGES: usize = 16;
 
 /// The pages at which users begin a login, and to which they return. The secret begins with the name of the page.
@@ -52,12 +52,12 @@ fn failed(page: &str, slot: Slot) -> Response {
     redirect(&location, Response::default())
 }
 
-/// The provider returns to one fixed address, so the secret ends with a dot and the slot.
+/// The session slot that a login is for. The provider redirects to one fixed URL, so the secret carries the slot after a dot.
 fn slot_of(secret: &CredentialSecret) -> Option<Slot> {
     Slot::parse(secret.0.split_once('.')?.1)
 }
 
-/// The page of a user that a text begins with; empty for the console.
+/// The name of the user page with which a text begins; empty for the console.
 fn page_of(text: &str) -> &'static str {
     let page = ACCOUNT_PAGES
         .into_iter()
@@ -90,7 +90,7 @@ fn derived(secret: &CredentialSecret) -> [String; 3] {
     .map(|purpose| BASE64URL_NOPAD.encode(&secret.derive(purpose)))
 }
 
-/// These fields, and those that both requests to the provider have.
+/// Encodes a form with `fields`, and with the fields that both requests to the provider have in common.
 fn form(site: &Site, request: &Request, fields: &[(&str, &str)]) -> String {
     form_urlencoded::Serializer::new(String::new())
         .append_pair(
@@ -131,7 +131,7 @@ pub(super) async fn begin(site: &Site, request: &Request, slot: Slot) -> Respons
         ("code_challenge_method", "S256"),
     ];
     if page == PROOF {
-        // The provider's own session is not enough. OpenID Connect Core 1.0 §3.1.2.1
+        // Force a new login: an existing session at the provider is not enough. OpenID Connect Core 1.0 §3.1.2.1
         fields.extend([("prompt", "login"), ("max_age", "0")]);
     } else if slot.number > 0 {
         // The provider would otherwise return the account that is already logged in.
@@ -147,7 +147,7 @@ pub(super) async fn finish(site: &Site, request: &Request) -> Response {
     let page = secret.as_ref().map_or("", |secret| page_of(&secret.0));
     let slot = secret.as_ref().and_then(slot_of).unwrap_or_default();
     let secret = secret.map(|secret| derived(&secret));
-    // Not an offence: another site can make a browser ask for this.
+    // A wrong `state` does not count towards a ban, because another site can make a browser send this request.
     let Some([_, nonce, verifier]) = secret.filter(|[state, ..]| *state == parameter(request, "state"))
     else {
         tracing::info!(target: "angarium::security", peer = %request.peer, "a log-in at the OpenID provider has expired, or began in another browser");
@@ -182,7 +182,7 @@ async fn log_in(
     let oidc = &site.config.oidc;
     let (subject, claims) = exchange(site, request, verifier).await.map_err(Problem::failed)?;
     let text = |name| claims.get(name).and_then(Value::as_str);
-    // OpenID Connect Core 1.0 §3.1.3.7
+    // Check the nonce and the authorised party of the ID token. OpenID Connect Core 1.0 §3.1.3.7
     if text("nonce") != Some(nonce)
         || text("azp").is_some_and(|party| Some(party) != oidc.client_id.as_deref())
     {
@@ -220,7 +220,7 @@ fn role_in<'s>(site: &'s Site, claims: &Value) -> Option<&'s GroupRole> {
     oidc.roles.iter().find(|role| is_member(&role.group))
 }
 
-/// Accepts a login as a proof, if it is a new one of the user who has the session.
+/// Accepts a login at the provider as re-authentication, if the login is fresh and belongs to the session's user.
 async fn accept_proof(
     site: &Site,
     request: &Request,
@@ -228,7 +228,7 @@ async fn accept_proof(
     identity: &str,
     claims: &Value,
 ) -> Result<Response, Problem> {
-    // Google leaves this claim out, although `max_age` asks for it.
+    // `auth_time` is optional here, because Google leaves this claim out, although `max_age` asks for it.
     if let Some(seconds) = claims.get("auth_time").and_then(Value::as_u64)
         && !is_within(
             PROOF_LIFETIME,
@@ -265,7 +265,7 @@ async fn accept_proof(
     proof::accept(site, request, slot, credential, "oidc")
 }
 
-/// The provider stands in for both the password and the second factor.
+/// Logs a user in to their account. The login at the provider replaces both the password and the second factor.
 async fn log_in_to_account(
     site: &Site,
     request: &Request,
@@ -286,7 +286,7 @@ async fn log_in_to_account(
 async fn account_in(site: &Site, claim: &str, claims: &Value) -> Result<AccountId, Problem> {
     let address = claims.get(claim).and_then(Value::as_str);
     let address = address.ok_or_else(|| Problem::failed(format!("the ID token has no claim {claim}")))?;
-    // Entra ID leaves it out, and Cognito sends a string.
+    // Entra ID leaves `email_verified` out, and Cognito sends it as a string.
     let verified = claims.get("email_verified").filter(|_| claim == "email");
     if verified.is_some_and(|it| it != true && it != "true") {
         return Err(Problem::failed(format!(
@@ -307,7 +307,7 @@ async fn account_in(site: &Site, claim: &str, claims: &Value) -> Result<AccountI
     }
 }
 
-/// The subject and the claims for the code in the request.
+/// Exchanges the authorization code in the request for the ID token's subject and claims.
 async fn exchange(site: &Site, request: &Request, verifier: &str) -> Result<(String, Value), String> {
     let code = parameter(request, "code");
     if code.is_empty() {

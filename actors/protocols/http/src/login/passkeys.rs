@@ -1,4 +1,4 @@
-//! The requests about passkeys: those of a session about its own, and the login with one.
+//! The requests about passkeys: managing the passkeys of the session's account, and logging in with a passkey.
 
 use access::passkeys::{self, PasskeyLogin, RelyingParty};
 use operation_schema::Problem;
@@ -38,7 +38,8 @@ pub(super) async fn list(site: &Site, request: &Request) -> Result<Response, Pro
     Ok(http::json(&json!({"items": items})))
 }
 
-/// It needs the password already, so that a wrong one leaves no passkey in the device that the server does not know.
+/// Begins the registration of a passkey. The password is checked already in this step, so that a wrong password leaves no passkey
+/// on the device that the server does not know.
 pub(super) async fn propose(site: &Site, request: &mut Request) -> Result<Response, Problem> {
     let (own, _) = OwnRequest::confirmed(site, request, "password").await?;
     let party = relying_party(request);
@@ -76,7 +77,8 @@ pub(super) fn begin_login(site: &Site, request: &Request) -> Result<Response, Pr
     Ok(http::json(&options))
 }
 
-/// The device has verified its user, so the passkey stands in for both the password and the second factor.
+/// Finishes a login with a passkey. The device has verified its user, so the passkey stands in for both the password and the second
+/// factor.
 pub(super) async fn finish_login(site: &Site, request: &mut Request) -> Result<Response, Problem> {
     let form = read_first_form(site, request).await?;
     let party = relying_party(request);

@@ -22,10 +22,10 @@ use crate::{
     http::{self, Request, Response},
 };
 
-/// Turns an error into a response. One that asks for a proof names the accepted kinds in the member `proofs`.
+/// Turns an error into a response. An error that asks for re-authentication names the accepted kinds in the member `proofs`.
 ///
 /// # Errors
-/// The same error, if it does not ask for a proof.
+/// Returns the error unchanged if it does not ask for re-authentication.
 pub fn ask_for_proof(site: &Site, credential: &Credential, problem: Problem) -> Result<Response, Problem> {
     if !proof::is_refusal(&problem) {
         return Err(problem);
@@ -43,7 +43,7 @@ pub fn ask_for_proof(site: &Site, credential: &Credential, problem: Problem) -> 
     ))
 }
 
-/// Takes the password with a code, or the answer of a passkey.
+/// Re-authenticates a session, with the password and a code, or with the answer of a passkey.
 pub(super) async fn give(site: &Site, request: &mut Request) -> Result<Response, Problem> {
     let own = OwnRequest::of(site, request)?;
     let form = LoginForm::read(request).await?;
@@ -84,7 +84,7 @@ async fn check_passkey(
     Err(keeping_session(error).in_field("credential"))
 }
 
-/// 403 instead of 401, which pages take for the end of their session.
+/// Turns an error into status 403 instead of 401, because our pages take 401 for the end of their session.
 pub(super) fn keeping_session(error: Problem) -> Problem {
     Problem {
         kind: ProblemKind::NotAllowed,

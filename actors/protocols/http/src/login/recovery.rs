@@ -24,7 +24,7 @@ use crate::{
     http::{self, Request, Response},
 };
 
-/// A longer name is no address, and would only fill the log.
+/// The longest login name in bytes. A longer name is no address, and would only fill the log.
 const MAX_NAME_BYTES: usize = 320;
 
 /// Mails a confirmation link to the address that the owner of an account has chosen.
@@ -40,7 +40,7 @@ pub(super) async fn set_address(site: &Site, request: &mut Request) -> Result<Re
     Ok(no_content())
 }
 
-/// Describes a confirmation link. PUT also uses it.
+/// Describes a confirmation link. A PUT request also redeems the link.
 pub(super) async fn confirmation(site: &Site, request: &mut Request) -> Result<Response, Problem> {
     let form = read_first_form(site, request).await?;
     let Some(confirmation) = Confirmation::find(&site.admin, &code_of(&form)?).await? else {
@@ -57,7 +57,8 @@ pub(super) async fn confirmation(site: &Site, request: &mut Request) -> Result<R
     Ok(http::json(&answer))
 }
 
-/// The form "Forgot your password?". Nothing here may look at the account.
+/// Handles the form "Forgot your password?". Nothing here may look at the account, so that the response cannot reveal whether it
+/// exists.
 pub(super) async fn request_link(site: &Site, request: &mut Request) -> Result<Response, Problem> {
     let form = read_first_form(site, request).await?;
     if !site.config.auth.password_reset {
@@ -86,7 +87,7 @@ pub(super) async fn request_link(site: &Site, request: &mut Request) -> Result<R
     Ok(response)
 }
 
-/// Says whose link this is, and which second factors can go with it.
+/// Says which account a reset link is for, and which second factors can be used with it.
 pub(super) async fn describe_link(site: &Site, request: &mut Request) -> Result<Response, Problem> {
     let form = read_first_form(site, request).await?;
     let Some(link) = ResetLink::find(&site.admin, code_of(&form)?).await? else {

@@ -10,10 +10,10 @@ use operation_schema::Problem;
 use super::browser::Cookie;
 use crate::http::{Request, SLOT_PARAMETER};
 
-/// `ui/shared/slot.ts` has the same number.
+/// The most sessions that a browser can have at once. `ui/shared/slot.ts` has the same number.
 const SLOTS: u8 = 8;
 
-/// The default is that of a request without the parameter.
+/// The session slot that a request chooses. The default is the slot of a request without the parameter.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Slot {
     pub(super) number: u8,
@@ -40,7 +40,8 @@ impl Slot {
         })
     }
 
-    /// A wrong value is an error, because the default slot may be another person's.
+    /// The slot in a request's query, if it names one. An invalid value is an error, because the default slot may be another
+    /// person's.
     pub(super) fn named_by(request: &Request) -> Result<Option<Self>, Problem> {
         let query = request.head.uri.query().unwrap_or_default();
         let mut pairs = form_urlencoded::parse(query.as_bytes()).filter(|(name, _)| name == SLOT_PARAMETER);

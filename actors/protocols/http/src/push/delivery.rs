@@ -40,13 +40,13 @@ impl<'d> Delivery<'d> {
         }
     }
 
-    /// The push service keeps the message so long for a device that is offline.
+    /// Sets how long the push service keeps the message for a device that is offline (its TTL).
     #[must_use]
     pub const fn kept_for(self, time_to_live: Duration) -> Self {
         Self { time_to_live, ..self }
     }
 
-    /// The message replaces an undelivered one with this topic, unless it names a topic itself.
+    /// Sets a default topic, for a message that names none. A message replaces an undelivered message with the same topic.
     #[must_use]
     pub const fn with_topic(self, topic: &'d str) -> Self {
         Self {

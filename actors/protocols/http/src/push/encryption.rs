@@ -22,13 +22,14 @@ const RECORD_SIZE: u32 = 4096;
 const SIGNATURE_LIFETIME: Duration = Duration::from_secs(12 * 60 * 60);
 /// How long one signature is used, in seconds. Apple asks senders not to make a new one more than once an hour.
 const SIGNATURE_PERIOD: u64 = 4 * 60 * 60;
-/// Signatures that are kept: one for each tenant and push service.
+/// The most signatures in the cache. One is needed for each tenant and push service.
 const MAX_SIGNATURES: usize = 4096;
 
-/// Values of `Authorization` by their public key and claims. ECDSA makes another signature each time, so they cannot be made again.
+/// The cache of `Authorization` values, by public key and claims. A cache is needed because ECDSA makes a different signature each
+/// time.
 static SIGNATURES: Mutex<BTreeMap<(String, String), String>> = Mutex::new(BTreeMap::new());
 
-/// The body of a message; `None` if the client's key is invalid.
+/// Encrypts a text into the body of a push message; `None` if the client's key is invalid.
 pub(super) fn encrypt(public_key: &[u8], secret: &[u8; 16], text: &[u8]) -> Option<Vec<u8>> {
     let private = EphemeralPrivateKey::generate(&ECDH_P256, &SystemRandom::new()).ok()?;
     let public = private.compute_public_key().ok()?;
@@ -80,7 +81,7 @@ impl VapidKey {
         pair.ok().map(Self)
     }
 
-    /// In base64url.
+    /// The public key, in base64url.
     #[must_use]
     pub fn public(&self) -> String {
         BASE64URL_NOPAD.encode(self.0.public_key().as_ref())

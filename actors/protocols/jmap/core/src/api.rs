@@ -28,16 +28,16 @@ use crate::{
     session::{VAPID, WEBSOCKET},
 };
 
-/// A larger request is parsed on the thread pool, and a larger response is compressed.
+/// The size in bytes above which a request is parsed on the thread pool, and a response is compressed.
 const SMALL_BODY: usize = 8 << 10;
-/// Only a few larger requests and responses are in memory at once.
+/// The size in bytes above which a request or response counts as large. Only a few large ones are in memory at once.
 pub(crate) const LARGE_BODY: usize = 1 << 20;
 
 /// Who has asked for a method call.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum CallOrigin {
     Client,
-    /// Another call implies it, so its capability need not be in `using`.
+    /// Another call implies this call, so its capability need not be in `using`.
     Implicit,
 }
 
@@ -61,7 +61,7 @@ pub(crate) async fn respond(
 
     let mut turn = None;
     if request.length().is_none_or(|length| length > LARGE_BODY) {
-        // First, so that the tenant's permit is not held while the user's other responses are read slowly.
+        // Take the user's turn first, so that the tenant's permit is not held while the user's other responses are read slowly.
         turn = Some(take_turn(call).await?);
         let limits = &call.context().limits;
         let grace = call.config().web.timeout;
@@ -146,7 +146,7 @@ pub(crate) async fn run(
         Some(turn) => turn,
         None => take_turn(call).await?,
     };
-    // The body may have taken long to arrive.
+    // Check the login again, because the body may have taken long to arrive.
     call.check_login()?;
 
     let (mut request, digest) = repetition::identify(call, request).await?;
@@ -201,7 +201,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Runs a call of the client, and then those that it implies.
+/// Runs a call of the client, and then the calls that it implies.
 async fn run_call(call: &JmapCall, name: &str, arguments: JsonObject, id: &str, response: &mut JmapResponse) {
     let arguments = response.arguments(arguments);
     let mut implicit =

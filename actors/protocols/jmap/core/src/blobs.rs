@@ -32,7 +32,7 @@ use crate::{
 /// The limit for all uploads of an account, as a multiple of the maximum message size.
 const UPLOADED_MESSAGES: u64 = 4;
 
-/// The content of the S/MIME signatures that one request has opened. A draft may attach many parts of one.
+/// A cache of the signed S/MIME content that one request has unwrapped. A draft may attach many parts of one signed message.
 #[derive(Default)]
 pub(crate) struct Unwrapped {
     contents: HashMap<(AccountId, String), Option<Bytes>>,
@@ -41,21 +41,21 @@ pub(crate) struct Unwrapped {
 
 /// A blob that is being read. Its methods block.
 pub struct OpenBlob {
-    /// The octets before the stored ones.
+    /// Bytes that precede the stored bytes of the blob.
     prefix: Bytes,
     stored: Option<BlobReader>,
     /// The size of all chunks but the last, once it is known.
     chunk_size: Option<u64>,
-    /// The unread range of the prefix and the stored octets together.
+    /// The unread range of the prefix and the stored bytes together.
     rest: Range<u64>,
-    /// The nested parts: what is still wanted of the input of each, and its decoder.
+    /// For each level of nested MIME parts, the range of its input that is still wanted, and its decoder.
     parts: Vec<(Range<u64>, TransferDecoder)>,
 }
 
 impl OpenBlob {
     fn new(prefix: Bytes, stored: Option<BlobReader>, mut parts: Vec<BlobPart>) -> Option<Self> {
         let size = prefix.len() as u64 + stored.as_ref().map_or(0, |it| it.blob().octets);
-        // The outermost part is not searched for, but read from its place.
+        // The outermost part is read directly from its position in the blob, without reading what precedes it.
         let rest = match parts.first_mut() {
             Some((range, _)) => std::mem::replace(range, 0..range.end - range.start),
             None => 0..size,
@@ -70,19 +70,19 @@ impl OpenBlob {
         })
     }
 
-    /// An upper bound of the remaining size: decoding never adds octets.
+    /// An upper bound of the remaining size: decoding never adds bytes.
     #[must_use]
     pub fn max_size(&self) -> u64 {
         let lengths = self.parts.iter().map(|(range, _)| range.end - range.start);
         lengths.fold(self.rest.end - self.rest.start, u64::min)
     }
 
-    /// The octets that are left, if that is known without reading them.
+    /// The number of bytes that are left, if that is known without reading them.
     pub(crate) fn exact_size(&self) -> Option<u64> {
         matches!(self.parts[..], [] | [(_, TransferDecoder::Binary)]).then(|| self.max_size())
     }
 
-    /// The next octets; `None` at the end.
+    /// The next bytes; `None` at the end.
     pub fn next_chunk(&mut self) -> Result<Option<Bytes>> {
         while self.max_size() > 0 {
             let (mut octets, mut is_last) = (self.read()?, self.rest.is_empty());
@@ -102,7 +102,7 @@ impl OpenBlob {
         Ok(None)
     }
 
-    /// All octets, unless they are more than `limit`.
+    /// Reads all remaining bytes. Fails if they are more than `limit`.
     pub fn whole(&mut self, limit: u64) -> Result<Bytes> {
         let mut whole = BytesMut::new();
         while let Some(chunk) = self.next_chunk()? {
@@ -160,7 +160,7 @@ impl JmapCall {
         Ok(content.and_then(|content| OpenBlob::new(content, None, parts)))
     }
 
-    /// One request unwraps at most as much as one message may have.
+    /// The content inside an S/MIME signature. One request unwraps at most as much as one message may have.
     fn signed_content(&self, store: &Store, id: &str) -> Result<Option<Bytes>> {
         let Some(mut signature) = self.open_stored(store, id)? else {
             return Ok(None);
@@ -217,7 +217,7 @@ impl JmapCall {
             .await
     }
 
-    /// Stores octets as an upload of the user, and returns its id.
+    /// Stores bytes as an upload of the user, and returns its id.
     pub async fn upload(&self, octets: Bytes) -> Result<String> {
         let mut writer = self.begin_upload();
         writer.push(&octets).await?;
@@ -233,7 +233,7 @@ impl JmapCall {
         node.store.direct_blob_writer(self.tenant, node.ids.id())
     }
 
-    /// Returns the id when the upload is durable.
+    /// Commits an upload, and returns its blob id when it is durable.
     pub(crate) async fn finish_upload(&self, writer: BlobWriter) -> Result<String> {
         let blob = Arc::new(writer.seal_pending());
         let id = format!("U{}", blob.sealed.blob.id);

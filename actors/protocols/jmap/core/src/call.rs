@@ -37,20 +37,20 @@ use crate::{
 
 /// A part of JMAP that a client names in `using`. Its functions that get the store may block.
 pub struct Capability {
-    /// Its name. The objects of capabilities with the same name are merged.
+    /// The capability's URI. The objects of capabilities with the same name are merged.
     pub uri: &'static str,
-    /// Its object in the session; null if it is turned off.
+    /// Returns the capability's object in the session; null if the capability is turned off.
     pub session: fn(&JmapCall) -> Value,
-    /// Its object in the account of the call, if that has it.
+    /// Returns the capability's object for the account of the call, if that account has the capability.
     pub account: fn(&JmapCall, &Store) -> Result<Option<Value>>,
-    /// Whether the accounts of others can have it.
+    /// Whether accounts that others share with the user can have this capability.
     pub is_shared: bool,
-    /// Its methods.
+    /// The methods that this capability provides.
     pub methods: &'static [JmapMethod],
-    /// Its types with their states in the account of the call. This runs for each stream after each change, also for a
-    /// restricted credential if one of the methods takes it.
+    /// Returns the capability's data types with their states in the account of the call. This runs for each stream after each
+    /// change. It also runs for a restricted credential, if one of the methods accepts that credential.
     pub states: fn(&JmapCall, &Store) -> Result<TypeStates>,
-    /// The prefix of its blob ids, and the function that looks up a blob and checks the user's rights.
+    /// The prefix of the capability's blob ids, and the function that looks up a blob and checks the user's rights.
     pub blobs: Option<(char, FindBlob)>,
 }
 
@@ -71,7 +71,7 @@ impl Capability {
     };
 }
 
-/// Where the octets of a blob are.
+/// Where the bytes of a blob are.
 pub enum BlobSource {
     /// A message in a mailbox.
     Message(MailboxKey, Uid),
@@ -81,21 +81,22 @@ pub enum BlobSource {
     Bytes(Bytes),
 }
 
-/// A method.
+/// A JMAP method, with the rights that it needs.
 #[derive(Clone, Copy)]
 pub struct JmapMethod {
     pub(crate) name: &'static str,
     pub(crate) run: RunMethod,
     pub(crate) scope: Scope,
-    /// Changes are serialised for each account, and run to completion even if the client disconnects.
+    /// Whether the method changes data. Changes are serialised for each account, and run to completion even if the client
+    /// disconnects.
     pub(crate) is_change: bool,
     pub(crate) has_account: bool,
     /// Whether `masks:write` suffices in place of the scope.
     pub(crate) is_for_masks: bool,
-    /// What the state in its `ifInState` is made of.
+    /// The part of the account from which the state in the method's `ifInState` is computed.
     pub(crate) state_of: Option<AccountPart>,
     pub(crate) sensitivity: fn(&MethodArguments) -> Sensitivity,
-    /// Which restricted credentials may call it.
+    /// Which restricted credentials may call the method.
     takes_restricted: fn(&Access) -> bool,
 }
 
@@ -132,14 +133,16 @@ impl JmapMethod {
         }
     }
 
-    /// What a web session needs for the method depends on its arguments, which are not checked yet.
+    /// Lets `rule` decide from the arguments of each call whether a web session must re-authenticate. The rule sees the arguments
+    /// before they are validated.
     #[must_use]
     pub const fn sensitive_by(mut self, rule: fn(&MethodArguments) -> Sensitivity) -> Self {
         self.sensitivity = rule;
         self
     }
 
-    /// Names what the state of its type is made of, so that the store checks `ifInState` with each change.
+    /// Names the part of the account from which the method's state is computed, so that the store checks `ifInState` with each
+    /// change.
     #[must_use]
     pub const fn with_state_of(mut self, part: AccountPart) -> Self {
         self.state_of = Some(part);
@@ -194,11 +197,12 @@ pub fn parse_account_id(id: &str) -> Option<AccountId> {
 /// The context of a method call.
 #[derive(Clone)]
 pub struct JmapCall {
-    /// The tenant of both accounts.
+    /// The tenant of both the user and the account.
     pub tenant: TenantId,
     /// Who is logged in.
     pub user: AccountId,
-    /// The user, or somebody who shares something with the user. The method checks the rights to each object.
+    /// The account that the call is about: the user's own, or that of somebody who shares something with the user. The method
+    /// checks the rights to each object.
     pub account: AccountId,
     pub(crate) client: Arc<JmapClient>,
     pub(crate) request: Arc<RequestContext>,
@@ -287,7 +291,7 @@ impl JmapCall {
         address.ok_or_else(|| Problem::unauthorized("the account is deleted"))
     }
 
-    /// The time.
+    /// The current time of the system's clock.
     #[must_use]
     pub fn now(&self) -> Timestamp {
         self.admin().clock.timestamp()
@@ -338,7 +342,7 @@ impl JmapCall {
         Ok(Box::pin(self.admin().propose_if(self.condition(), command)).await?)
     }
 
-    /// What `ifInState` requires of each commit. [`Self::commit`] and [`Self::groupware_user`] apply it.
+    /// The precondition that `ifInState` puts on each commit. [`Self::commit`] and [`Self::groupware_user`] apply it.
     #[must_use]
     pub fn condition(&self) -> Option<&Condition> {
         self.condition.as_deref()
@@ -359,7 +363,7 @@ impl JmapCall {
         }
     }
 
-    /// The id for `#` and a creation id. Any other text stays as it is.
+    /// Resolves `#` followed by a creation id to the id of the created object. Any other text is returned unchanged.
     #[must_use]
     pub fn id(&self, id: &str) -> String {
         self.request.created.resolve(id)
@@ -371,7 +375,7 @@ impl JmapCall {
         self.request.created.clone()
     }
 
-    /// Makes an implicit call when this one has succeeded. It needs its scope like any other. RFC 8620 §5.4
+    /// Schedules an implicit call for when this call has succeeded. The implicit call needs its scope like any other. RFC 8620 §5.4
     pub fn then(&self, method: &'static str, mut arguments: Value) {
         if let Value::Object(members) = &mut arguments {
             members
@@ -422,8 +426,8 @@ impl JmapCall {
         Ok(self.client.directory.end_of(credential, Protocol::Jmap))
     }
 
-    /// Refuses a sensitive call of a session that has no recent proof. A password is its own proof. An app password passes, as it
-    /// does in ManageSieve.
+    /// Refuses a sensitive call of a session that has not re-authenticated recently. A request with a password needs no
+    /// re-authentication. An app password passes, as it does in ManageSieve.
     pub(crate) fn require_proof(&self, sensitivity: Sensitivity) -> Result<()> {
         let Some(stored) = &self.client.login.stored else {
             return Ok(());

@@ -14,7 +14,7 @@ use crate::{
     error::Result,
 };
 
-/// How often a call begins again because the records have changed, although its state has not.
+/// The most attempts of a call whose records have changed although its state has not.
 const ATTEMPTS: usize = 10;
 
 /// Runs a method, under a condition if its arguments name a state.
@@ -39,11 +39,11 @@ pub(crate) async fn run(method: &JmapMethod, call: JmapCall, arguments: MethodAr
         let result = (method.run)(conditional, copy).await;
         match condition.verdict().await {
             Verdict::Held => return result,
-            // Any other error of a method would say that it has changed nothing. RFC 8620 §3.6.2
+            // Report `serverPartialFail`, because any other method error would mean that nothing was changed. RFC 8620 §3.6.2
             Verdict::FailedLater => {
                 return result.map_err(|why| JmapError::new("serverPartialFail").because(why.message).into());
             }
-            // The method now finds another state, unless the change was one that its user does not see.
+            // Run the method again. It now finds another state, unless its user cannot see the change.
             Verdict::FailedAtOnce => drop(call.take_implicit_calls()),
         }
     }
@@ -62,7 +62,7 @@ async fn accounts_with_state(call: &JmapCall, arguments: &MethodArguments) -> Re
     Ok(accounts)
 }
 
-/// `None` in a cluster whose nodes are not all upgraded. Blocks.
+/// Reads the records that the state is made of, as a precondition. `None` in a cluster whose nodes are not all upgraded. Blocks.
 fn read_condition(
     call: &JmapCall,
     store: &Store,

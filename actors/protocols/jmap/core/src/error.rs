@@ -91,7 +91,7 @@ fn rejection(why: &Rejected) -> Option<&'static str> {
     })
 }
 
-/// The same for a method-level error, whose types differ from those of a SetError. RFC 8620 §3.6.2
+/// Like [`explain`], for a method-level error, whose types differ from those of a SetError. RFC 8620 §3.6.2
 pub(crate) fn explain_call(problem: Problem) -> JmapError {
     let mut error = explain(problem);
     error.kind = match error.kind {

@@ -129,7 +129,8 @@ pub async fn respond(site: &Site, request: Request) -> Result<Response> {
     site.admin.service::<JmapContext>()?.respond(site, request).await
 }
 
-/// Pages of any origin may read the response, also an error: with `*`, browsers allow that only if they have sent no cookie.
+/// Answers a request, with CORS headers. Pages of any origin may read the response, also an error: with `*`, browsers allow that
+/// only if they have sent no cookie.
 async fn answer(context: &JmapContext, site: &Site, request: Request) -> Response {
     let mut response = if request.head.method == "OPTIONS" {
         preflight()
@@ -144,7 +145,7 @@ async fn answer(context: &JmapContext, site: &Site, request: Request) -> Respons
 
 fn preflight() -> Response {
     let mut response = http::empty(StatusCode::NO_CONTENT);
-    // `*` does not include Authorization.
+    // The CORS wildcard `*` does not include Authorization, so that header is named explicitly.
     http::set(
         &mut response,
         header::ACCESS_CONTROL_ALLOW_HEADERS,
@@ -173,7 +174,7 @@ async fn route(context: &JmapContext, site: &Site, mut request: Request) -> Resu
     let headers = &mut request.head.headers;
     match (resource, rest) {
         ("session", "") | ("download", _) if is_read => {}
-        // A browser opens a stream again by itself.
+        // A browser reopens a stream by itself, so the request is marked as background and does not keep the session alive.
         ("events" | "ws", "") if is_read => {
             _ = headers.insert(http_listener::login::BACKGROUND, HeaderValue::from_static("1"))
         }
@@ -183,7 +184,8 @@ async fn route(context: &JmapContext, site: &Site, mut request: Request) -> Resu
                 "a page of another origin needs a token for this upload, or a type such as application/octet-stream",
             ));
         }
-        // A file may have any type. With a cookie, the request must still come from our own page.
+        // An upload may have any media type, so the CSRF check on the type is bypassed. With a cookie, the request must still come
+        // from our own page.
         ("upload", _) if is_post => {
             _ = headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(OCTET_STREAM))
         }

@@ -36,7 +36,7 @@ pub(crate) struct JmapLogin {
 }
 
 impl JmapLogin {
-    /// Checks the credential of a request. The error is the response that refuses it.
+    /// Checks the credential of a request. The error is the response that refuses the request.
     pub(crate) async fn of(site: &Site, request: &Request) -> Result<Self, Response> {
         let scheme = request
             .header("authorization")
@@ -61,7 +61,8 @@ impl JmapLogin {
             }),
         };
         login.map_err(|mut refusal| {
-            // A browser would ask the user for a password, and then add it to requests that other sites make.
+            // Offer Bearer instead of Basic: a browser would ask the user for a password, and then add it to requests that other
+            // sites make.
             if is_browser(request) && refusal.headers().contains_key(WWW_AUTHENTICATE) {
                 http::set(&mut refusal, WWW_AUTHENTICATE, "Bearer");
             }
@@ -113,7 +114,7 @@ impl JmapLogin {
         let credential = login::authenticate_at(Entrance::Jmap, site, request)?;
         let no_account = || Problem::not_allowed("JMAP needs a token or a session of an account");
         let (tenant, account) = credential.caller.account.ok_or_else(no_account)?;
-        // The role of an administrator has no scopes for mail, but its account has.
+        // The role of an administrator has no scopes for mail, but the administrator's own account has.
         let snapshot = site.logins.directory.snapshot();
         let owner = snapshot
             .address(account)
@@ -213,7 +214,8 @@ pub(crate) fn credential_with_id(
         .find(|credential| id_of_password(credential).as_deref() == Some(id))
 }
 
-/// Epoch 0 is left out, so that the subscriptions of earlier versions keep their logins.
+/// The login id of a password or an app password. Epoch 0 is left out of the id, so that the subscriptions of earlier versions keep
+/// their logins.
 fn id_of_password(credential: &CredentialRef) -> Option<String> {
     let (CredentialSource::Password(fingerprint) | CredentialSource::AppPassword(fingerprint)) =
         &credential.source

@@ -1,7 +1,7 @@
 //! Recognises a request that sends mail when a client repeats it. JMAP has no idempotency key, so the request itself is one.
 //!
-//! Each email and each submission is committed with a memo. A repetition runs like any request, but takes these objects from
-//! their memos. So it also completes a request that a kill has ended between the two.
+//! Each email and each submission is committed with a memo. A retry runs like any request, but takes these objects from their
+//! memos. So it also completes a request that a kill has ended between the two.
 
 use std::time::Duration;
 

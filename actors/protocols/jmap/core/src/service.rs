@@ -17,14 +17,15 @@ use crate::{
     login::JmapLogin,
 };
 
-/// What one user may have in progress on a node.
+/// The most requests that one user may have in progress on a node.
 pub(crate) const MAX_REQUESTS: usize = 16;
 pub(crate) const MAX_UPLOADS: usize = 8;
 pub(crate) const MAX_DOWNLOADS: usize = 128;
 pub(crate) const MAX_STREAMS: usize = 32;
-/// Requests of a user that run, or have a large response that is not sent yet. The others wait.
+/// The most requests of a user that run, or have a large response that is not sent yet. The others wait.
 const MAX_RUNNING: usize = 4;
-/// Push subscriptions that a user may create in a minute. Each causes a request to a URL of the user's choice. RFC 8620 §8.6
+/// The most push subscriptions that a user may create in a minute. Each causes a request to a URL of the user's choice. RFC 8620
+/// §8.6
 const MAX_VERIFICATIONS: usize = 16;
 
 /// The capabilities, and the limits of each user.
@@ -44,26 +45,26 @@ pub struct Jmap {
 /// What JMAP needs of the running server.
 #[derive(Clone)]
 pub struct JmapContext {
-    /// What is kept between requests.
+    /// The capabilities and per-user limits, which are kept between requests.
     pub jmap: Arc<Jmap>,
-    /// Shared with REST, as is the next one.
+    /// The request limits. They are shared with the REST API.
     pub limits: Arc<RequestLimits>,
-    /// Audits the use of other people's mail.
+    /// Audits the use of other people's mail. It is shared with the REST API.
     pub mail_accesses: Arc<MailAccesses>,
     /// Accounts and their credentials.
     pub directory: Directory,
-    /// Publishes changes of scripts.
+    /// The actor that publishes changes of Sieve scripts.
     pub directory_keeper: Address<directory::Msg>,
     /// Reads, changes and sends mail.
     pub mail: MailService,
     /// Calendars and contacts.
     pub groupware: Groupware,
-    /// For push messages, and for unsubscribing from lists.
+    /// The HTTP client for push messages, and for unsubscribing from lists.
     pub web: WebClients,
 }
 
 impl JmapCall {
-    /// For the user's own account, outside of a request.
+    /// Makes a call context for the user's own account, outside of a request.
     pub(crate) fn new(
         context: &JmapContext,
         admin: &AdminContext,

@@ -114,7 +114,7 @@ pub(crate) async fn respond(call: &JmapCall, request: &Request) -> Result<Respon
     let described = call.read(JmapCall::describe).await?;
     let (state, own) = (state_of(&described)?, account_id(call.user));
     let (mut capabilities, accounts) = described;
-    // A proxy may have changed the field Host.
+    // Behind a proxy, prefer `web.url`, because the proxy may have changed the Host header.
     let is_proxied = request.head.headers.contains_key("x-forwarded-for");
     let base = match call.config().web.url.as_ref().filter(|_| is_proxied) {
         Some(url) if url.port == 443 => format!("https://{}/jmap", url.host),

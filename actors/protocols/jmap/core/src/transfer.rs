@@ -53,7 +53,7 @@ pub(crate) fn may_be_forged(request: &Request) -> bool {
         && !had_preflight
 }
 
-/// `path` is the id of the account.
+/// Stores an uploaded blob. `path` is the id of the account.
 pub(crate) async fn upload(
     call: &JmapCall,
     mut request: Request,
@@ -105,7 +105,7 @@ pub(crate) async fn upload(
     ))
 }
 
-/// `path` has the id of the account, that of the blob, and the name of the file.
+/// Sends a blob. `path` has the account id, the blob id and the file name.
 pub(crate) async fn download(
     call: &JmapCall,
     request: &Request,
@@ -123,7 +123,7 @@ pub(crate) async fn download(
     };
     admission.keep(permit);
     call.audit("download", Scope::MailRead).await?;
-    // An error can only be reported before the response has begun.
+    // Open the blob now, because an error can only be reported before the response has begun.
     let opened = call.read(move |call, store| {
         let mut blob = call.open_blob(store, &id)?.ok_or_else(not_found)?;
         Ok((blob.exact_size(), blob.next_chunk()?, blob))
@@ -160,8 +160,8 @@ pub(crate) async fn download(
     Ok(response)
 }
 
-/// Our pages may load scripts and styles from our origin. Neither the disposition nor the policy of a download prevents that.
-/// The parts of `multipart/x-mixed-replace` would have types of their own.
+/// Whether a download may keep this media type. Our pages may load scripts and styles from our origin. Neither the disposition nor
+/// the policy of a download prevents that. The parts of `multipart/x-mixed-replace` would have types of their own.
 fn is_harmless(media: &str) -> bool {
     let media = media.to_ascii_lowercase();
     let is_text = media.contains('/')

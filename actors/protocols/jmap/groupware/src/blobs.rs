@@ -1,4 +1,4 @@
-//! Photos and attachments that are part of an item: `data:` URLs there, blobs for clients. RFC 9610 §3
+//! Photos and attachments that are part of an item. They are stored as `data:` URLs, and shown to clients as blobs. RFC 9610 §3
 
 use calendar::{CalendarError, MAX_OBJECT_SIZE};
 use data_encoding::BASE64;
@@ -25,7 +25,7 @@ fn data_of(url: &Value) -> Option<(&str, &str)> {
     url.as_str()?.strip_prefix("data:")?.split_once(";base64,")
 }
 
-/// The id contains a hash of the content, so a blob is immutable.
+/// The blob id for a `data:` URL in an item. The id contains a hash of the content, so a blob is immutable.
 fn blob_id(item: &str, url: &Value) -> Option<String> {
     data_of(url).map(|(_, data)| format!("P{}{item}", digest(data.as_bytes(), 8)))
 }
@@ -99,7 +99,7 @@ pub(crate) fn embed(
                 format!("data:{kind};base64,{}", BASE64.encode(&data)).into()
             }
         };
-        // The URL says the type, so the line needs no parameter for it.
+        // The URL says the type, so the vCard or iCalendar line needs no parameter for it.
         let is_implied = entry.get(media_type).and_then(Value::as_str) == data_of(&data).map(|it| it.0);
         if is_implied
             && stored.is_none_or(|it| it.get(media_type).is_none())

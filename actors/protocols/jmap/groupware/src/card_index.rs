@@ -16,16 +16,16 @@ use crate::{
     view::CollectionsView,
 };
 
-/// Octets of all indexes, which is enough for about 100,000 cards.
+/// The most bytes of all card indexes, which is enough for about 100,000 cards.
 const MAX_OCTETS: usize = 64 << 20;
 /// Seconds for which an unused index is kept.
 const MAX_IDLE: u64 = 1800;
-/// Octets of one text that are searched.
+/// The most bytes of one text that are searched.
 const MAX_TEXT: usize = 4096;
-/// Items that are read at once.
+/// The number of items that are read at once.
 const BATCH: usize = 200;
 
-/// The fields that are compared as they are, not searched for words.
+/// The number of leading entries of `FIELDS` that are compared exactly, instead of being searched for words.
 pub(crate) const EXACT_FIELDS: usize = 5;
 /// The name of each field in filters and comparators, and its paths in a Card.
 #[rustfmt::skip]
@@ -49,7 +49,7 @@ pub(crate) struct IndexedCard {
     pub id: String,
     /// All fields, one after the other.
     text: Box<str>,
-    /// Where each of them ends.
+    /// The offset in `text` at which each field ends.
     ends: [u32; FIELDS.len()],
 }
 
@@ -70,7 +70,7 @@ impl IndexedCard {
                     )
                 }
             }
-            // A number is also found by its digits alone.
+            // A phone number is also indexed by its digits alone.
             if name == "phone" {
                 text.extend(
                     lines
@@ -108,7 +108,7 @@ pub(crate) struct CardIndex {
     octets: usize,
 }
 
-/// By collection, with the time of the last use. All who may read an address book see the same cards.
+/// The cached indexes by collection, each with the time of its last use. All who may read an address book see the same cards.
 static INDEXES: Mutex<BTreeMap<MailboxId, (Arc<CardIndex>, u64)>> = Mutex::new(BTreeMap::new());
 
 /// The index of an address book as it is in a snapshot.
@@ -129,7 +129,7 @@ pub(crate) fn index_of(view: &CollectionsView<'_>, collection: &Collection) -> R
         };
         indexes.remove(&oldest);
     }
-    // A small address book is read quickly, and many indexes would slow the search for the oldest.
+    // Small address books are not cached: they are read quickly, and many indexes would slow down eviction.
     if index.cards.len() >= 16 {
         indexes.insert(collection.id(), (Arc::clone(&index), now));
     }

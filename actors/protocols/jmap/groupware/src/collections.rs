@@ -68,7 +68,7 @@ fn present(kind: ItemType, call: &JmapCall, collection: &Collection) -> JsonObje
     let value = |name: &str| match name {
         "name" => collection.display_name().into(),
         "description" => collection.property(DESCRIPTION).into(),
-        // CalDAV clients append the opacity.
+        // CalDAV clients append an alpha value to the colour.
         "color" => collection
             .property(COLOR)
             .map(|it| it.get(..7).filter(|it| it.starts_with('#')).unwrap_or(it))
@@ -318,7 +318,7 @@ async fn update(kind: ItemType, call: &JmapCall, id: &str, patch: &PatchObject) 
     outcome(kind, call, &collection, &new).await
 }
 
-/// The properties that are not as the client expects them.
+/// The properties that the server has stored differently from what the client expects.
 async fn outcome(
     kind: ItemType,
     call: &JmapCall,
@@ -350,7 +350,7 @@ fn property_changes(
     names.into_iter().map(change).collect()
 }
 
-/// Who is to have access. A grantee gets the highest level whose first right it is given.
+/// The access level of each grantee in `shareWith`. A grantee gets the highest level for which it is given the level's first right.
 fn shares(kind: ItemType, call: &JmapCall, new: &JsonObject) -> Result<BTreeMap<AccountId, AccessLevel>> {
     let mut shares = BTreeMap::new();
     let Some(given) = new.get("shareWith").filter(|it| !it.is_null()) else {

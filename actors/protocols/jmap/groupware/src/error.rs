@@ -16,7 +16,7 @@ pub(crate) enum CallFailure {
 }
 
 impl CallFailure {
-    /// As a SetError.
+    /// Converts the failure into a JMAP SetError.
     pub(crate) fn explain(self) -> JmapError {
         jmap_server::explain(self.into())
     }

@@ -13,11 +13,12 @@ use serde_json::{Value, json};
 
 use crate::error::{Result, invalid};
 
-/// The days over which instances or busy times are computed.
+/// The longest period, in days, over which instances or busy times are computed.
 pub(crate) const MAX_DAYS: i64 = 400;
 const ORGANIZER: &str = "organizerCalendarAddress";
 const OVERRIDES: &str = "recurrenceOverrides";
-/// What is not supported, or belongs to JSCalendar 1.0. It would be stored without having its effect.
+/// Properties that are refused, because they are not supported or belong to JSCalendar 1.0. They would be stored without having any
+/// effect.
 const REFUSED: [&str; 7] = [
     "method",
     "isDraft",
@@ -27,7 +28,7 @@ const REFUSED: [&str; 7] = [
     "replyTo",
     "timeZones",
 ];
-/// Changes of these do not raise `sequence`.
+/// The per-user properties of an event. Changing them does not raise `sequence`.
 const PERSONAL: [&str; 7] = [
     "sequence",
     "updated",

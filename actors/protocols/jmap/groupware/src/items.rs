@@ -14,7 +14,7 @@ use crate::{
     view::{CollectionsView, ItemType, OpenObject, collection_id, read},
 };
 
-/// Octets of all files of one `CalendarEvent/parse`.
+/// The most bytes of all files in one `CalendarEvent/parse`.
 const MAX_PARSED_OCTETS: u64 = 4 << 20;
 
 /// An object as clients see it.
@@ -88,7 +88,8 @@ pub(crate) async fn get(kind: ItemType, call: JmapCall, mut args: MethodArgument
     .await
 }
 
-/// The instances that a call names, by their event and original start. Clients list them by time, so those of one event are apart.
+/// The instances that a call names, by their event and original start. Clients list instances by time, so the instances of one
+/// event are not adjacent in the call.
 fn read_instances(
     view: &CollectionsView<'_>,
     get: &GetCall,

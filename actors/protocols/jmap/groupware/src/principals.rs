@@ -28,7 +28,7 @@ pub(crate) enum DerivedType {
     Notification,
 }
 
-/// The objects of one such type.
+/// The objects of one [`DerivedType`].
 enum Objects {
     Principals(Principals),
     /// The identities, or the empty list of notifications.
@@ -67,7 +67,7 @@ fn identities(call: &JmapCall) -> Vec<Value> {
     let directory = call.directory();
     let name = directory.name(call.account).unwrap_or_default();
     let mut addresses = directory.own_addresses(call.account);
-    // Colleagues and restricted credentials act for the owner, but need not know its aliases.
+    // Colleagues and restricted credentials act for the owner, but need not know the owner's aliases.
     if !call.has_owner_rights() {
         addresses.truncate(1);
     }
@@ -84,7 +84,7 @@ fn identities(call: &JmapCall) -> Vec<Value> {
     all
 }
 
-/// `account` is the principal's account as the session has it, if the user has access to that account.
+/// The JSON of a principal. `account` is the principal's account as the session has it, if the user has access to that account.
 fn principal_object(call: &JmapCall, principal: &Principal, account: Option<Value>) -> Value {
     let id = account_id(principal.account);
     let id = id.as_str();
@@ -200,7 +200,7 @@ pub(crate) async fn set(kind: DerivedType, call: JmapCall, mut args: MethodArgum
     Ok(set.respond(&state))
 }
 
-/// As in CalDAV, all accounts of a tenant see when the others are busy, and nothing else.
+/// `Principal/getAvailability`. As in CalDAV, all accounts of a tenant see when the others are busy, and nothing else.
 pub(crate) async fn availability(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
     let id: String = args.require("id")?;
     let range = utc_argument(&mut args, "utcStart")?

@@ -16,9 +16,9 @@ use crate::{
     view::{CollectionsView, ItemType, collection_id, read},
 };
 
-/// Cards, events or instances that match one query.
+/// The most cards, events or instances that may match one query.
 const MAX_MATCHES: usize = 200_000;
-/// The work budget of a query, as a multiple of that of one event.
+/// The work budget of a query, as a multiple of the budget for expanding one event.
 const BUDGET_OBJECTS: usize = 20;
 
 /// One property of a FilterCondition. `F` names what it looks at.
@@ -26,7 +26,7 @@ enum ItemTest<F> {
     InCollection(String),
     Equals(F, String),
     Contains(F, Vec<String>),
-    /// Whether a time is before this one, or else not before it.
+    /// Compares the time in a field with the given time: the test is "before" if the flag is set, and "not before" otherwise.
     Before(F, String, bool),
     Overlaps(TimeRange),
 }
@@ -277,7 +277,7 @@ impl ItemQuery {
             let id = collection_id(collection);
             for item in view.items(collection)? {
                 let item = item?;
-                // What the record of the item decides, without its content.
+                // First apply the tests that the item's record can decide without reading its content.
                 let is_possible = |test: &ItemTest<_>| match test {
                     ItemTest::InCollection(wanted) => *wanted == id,
                     ItemTest::Equals(_, uid) => item.uid.as_ref() == Some(uid),
@@ -316,7 +316,7 @@ fn add<'a>(found: &mut Vec<QueryMatch>, id: &str, keys: impl Iterator<Item = &'a
 struct EventCandidate {
     id: String,
     content: Component,
-    /// With the query's zone for floating times.
+    /// The event's time zones, with the query's zone for floating times.
     zones: Zones,
 }
 
@@ -390,7 +390,7 @@ impl EventCandidate {
     }
 }
 
-/// `starts` has the start of an instance and its original one.
+/// Adds an event or instance to the matches. `starts` has the start of the instance and its original start.
 fn add_event(
     found: &mut Vec<QueryMatch>,
     id: &str,
@@ -410,7 +410,7 @@ fn add_event(
     add(found, id, keys)
 }
 
-/// Whether a master or an override passes a test, if that is one for words.
+/// Whether a master or an override passes a test, if the test searches for words. Other tests always pass.
 fn contains(entry: &Component, test: &EventTest) -> bool {
     let ItemTest::Contains(names, words) = test else {
         return true;

@@ -1,7 +1,8 @@
 //! Sends reminders by Web Push and by mail.
 //!
-//! The store has a mark for each reminder and way on which it was sent. A mail is queued in one command with its mark, so it comes
-//! exactly once. A push is marked afterwards: a kill in between repeats it, and the browser shows it in place of the first.
+//! The store has a mark for each reminder and channel (push or mail) on which it was sent. A mail is queued in one command with its
+//! mark, so it comes exactly once. A push is marked afterwards: a kill in between repeats it, and the browser shows it in place of
+//! the first.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -34,11 +35,11 @@ use tenancy::notices::write_mail;
 const TYPE: &str = "Reminder";
 /// The pause after a push service has failed.
 const RETRY: Duration = Duration::from_secs(30);
-/// A reminder is due for at most a day, and its mark must outlast that.
+/// How long the mark of a sent reminder is kept. A reminder is due for at most a day, and its mark must outlast that.
 const MARK_KEPT: Duration = Duration::from_hours(25);
 /// A reminder that a wrong clock has sent more than this before its time is sent again on time.
 const MAX_EARLY: Duration = Duration::from_hours(1);
-/// With so many marks an account gets no further reminders. This bounds what a day's events can cause.
+/// An account with this many marks of sent reminders gets no further reminders. This bounds what a day's events can cause.
 const MAX_MARKS: usize = 500;
 
 /// The job of the actor `/reminders`.
@@ -81,7 +82,7 @@ impl CollectionJob for SendReminders {
 
         let mut sender = Sender::new(context, owner, mail).await?;
         for reminder in &reminders.due {
-            // Another node may lead by now.
+            // Check the permit again, because another node may have become the leader.
             if !permit.confirm().await {
                 return Ok(Some(context.clock.timestamp()));
             }
@@ -98,7 +99,7 @@ struct Sender<'c> {
     owner: User,
     mail: ReminderMail,
     devices: Vec<PushDevice>,
-    /// The ids of those that are not tried again in this visit.
+    /// The ids of the devices whose push has failed. They are not tried again in this round.
     failed: BTreeSet<String>,
     marks: BTreeSet<String>,
 }
@@ -157,7 +158,8 @@ impl<'c> Sender<'c> {
         Ok(())
     }
 
-    /// It has all that a notification shows, so that the browser need not reach this server.
+    /// The push message for a reminder. It has everything that a notification shows, so that the browser need not reach this
+    /// server.
     fn message(&self, reminder: &DueReminder, device: &PushDevice) -> Value {
         let day = match reminder.start_when {
             When::Date(day) => Some(day.to_string()),
@@ -174,7 +176,7 @@ impl<'c> Sender<'c> {
         })
     }
 
-    /// The mail goes to the owner, whomever the alarm names.
+    /// Writes the mail for a reminder. It goes to the calendar's owner, whichever recipients the alarm names.
     async fn write_mail(&self, reminder: &DueReminder) -> Result<Option<Command>> {
         let User { tenant, account, .. } = self.owner;
         let Some(address) = self
@@ -210,7 +212,8 @@ impl<'c> Sender<'c> {
         Ok(())
     }
 
-    /// It does not depend on the calendar, so an event that is moved to another does not remind again.
+    /// The name of the mark that a reminder was sent. The name does not depend on the calendar, so an event that is moved to
+    /// another calendar does not remind again.
     fn mark(&self, reminder: &DueReminder, way: &str) -> String {
         let lead = reminder.start - reminder.at;
         let id = digest(&format!("{} {} {lead}", reminder.uid, reminder.start_when));

@@ -5,12 +5,12 @@ use serde_json::Value;
 
 use crate::error::Result;
 
-/// Words of all conditions of a filter. Each is searched in every item.
+/// The most words in all conditions of a filter. Each word is searched in every item.
 const MAX_WORDS: usize = 64;
-/// Octets of the text of one condition.
+/// The most bytes of the text of one condition.
 const MAX_OCTETS: usize = 4096;
 
-/// In upper case and without accents, so that `muller` finds Müller.
+/// Folds a text for searching: in upper case and without accents, so that `muller` finds Müller.
 pub(crate) fn fold(text: &str) -> String {
     ::search::without_accents(&::search::fold(text)).into_owned()
 }

@@ -22,22 +22,22 @@ use crate::{
     view::{CollectionsView, ItemCopy, ItemType, OpenObject, digest, read, user_of},
 };
 
-/// What cannot be set or changed.
+/// The properties that only the server sets. Clients cannot set or change them.
 const SERVER_SET: [&str; 3] = ["id", "baseEventId", "isOrigin"];
 const IMMUTABLE: [&str; 5] = ["@type", "version", "uid", "recurrenceId", "recurrenceIdTimeZone"];
-/// Cards that one call merges into another.
+/// The most cards that one call merges into another card.
 const MAX_MERGED: usize = 50;
 
 enum ItemChange {
-    /// With the original, if it is a copy.
+    /// Creates an object. For `/copy`, the original is included.
     Create(JsonObject, Option<Box<OpenObject>>),
     Update(String, PatchObject),
     Destroy(String),
-    /// The card that stays, and those that go into it.
+    /// Merges cards: the id of the card that stays, and the ids of the cards that are merged into it.
     Merge(String, BTreeSet<String>),
 }
 
-/// The collection, the name, the content, and what must be there.
+/// An item to store: its collection, its name, its content, and the precondition for the write.
 type ItemPut = (Collection, String, Bytes, Precondition);
 
 /// The writes of one change, in this order. Each is a command of its own.
@@ -108,7 +108,8 @@ pub(crate) async fn copy(kind: ItemType, call: JmapCall, mut args: MethodArgumen
     Ok(response)
 }
 
-/// An extension of the webmail. A client cannot merge by itself, because JMAP does not show all lines of a card.
+/// `ContactCard/merge`, an extension for the webmail. A client cannot merge by itself, because JMAP does not show all lines of a
+/// card.
 pub(crate) async fn merge(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
     if !call.uses("urn:angarium:jmap:webmail") {
         return Err(JmapError::new("unknownMethod").into());
@@ -187,7 +188,7 @@ async fn attempt(kind: ItemType, call: &JmapCall, change: Arc<ItemChange>, sends
     read(kind, call, move |view| {
         let stored = view.open(&id)?.map(|it| present(view, &it));
         let mut stored = stored.unwrap_or_else(|| JsonObject::from_iter([("id".into(), id.into())]));
-        // The draft leaves these out unless they are asked for.
+        // `utcStart` and `utcEnd` are skipped: draft-ietf-jmap-calendars leaves them out unless they are asked for.
         for name in expected
             .keys()
             .filter(|it| !["utcStart", "utcEnd"].contains(&it.as_str()))
@@ -207,7 +208,8 @@ fn check_privacy((collection, item): &ItemCopy) -> Result<()> {
     }
 }
 
-/// Checked before the first write, so that a change of several is not refused halfway.
+/// Fails unless the user may write to the collection. This is checked before the first write, so that a change with several writes
+/// is not refused halfway.
 fn check_writable(collection: &Collection) -> Result<()> {
     match collection.is_writable() {
         true => Ok(()),
@@ -234,7 +236,7 @@ fn new_name(view: &CollectionsView<'_>) -> String {
     format!("{id}.{}", view.kind.select("vcf", "ics"))
 }
 
-/// A UUID of version 8, because Apple's clients expect that form in the members of a group.
+/// A new UID. It is a UUID of version 8, because Apple's clients expect that form in the members of a group.
 fn new_uid(view: &CollectionsView<'_>) -> String {
     let digits = digest(view.call.admin().ids.id::<Id>().as_bytes(), 15);
     let [a, b, c, d, e] = [0..8, 8..12, 12..15, 15..18, 18..30].map(|it| digits.get(it).unwrap_or_default());
@@ -376,7 +378,8 @@ fn convert(
     Ok(())
 }
 
-/// The other cards are removed only after the merged one is stored, and only if they are still as they were read.
+/// Plans a merge of cards. The other cards are removed only after the merged one is stored, and only if they are still as they were
+/// read.
 fn plan_merge(view: &CollectionsView<'_>, id: &str, others: &BTreeSet<String>) -> Result<WritePlan> {
     let kept = open_contact(view, id)?;
     check_writable(&kept.shown.0)?;
@@ -420,7 +423,7 @@ fn plan_destroy(view: &CollectionsView<'_>, id: &str) -> Result<WritePlan> {
             return Ok(plan);
         }
     }
-    // The newest goes last, since only the last removal sends a cancellation.
+    // The newest copy is removed last, since only the last removal sends a cancellation.
     for copy in view.copies(series)?.into_iter().rev() {
         check_writable(&copy.0).and_then(|()| check_privacy(&copy))?;
         plan.removed.push(copy);

@@ -14,7 +14,7 @@ use crate::{
     view::{CollectionsView, collection_id, uid_of},
 };
 
-/// Changes in one response. Each is read with its content.
+/// The most changes in one response. Each changed item is read with its content.
 pub(crate) const MAX_CHANGES: usize = 1000;
 
 /// `N` counters for each collection, by its id.
@@ -66,7 +66,7 @@ impl CollectionsView<'_> {
     pub(crate) fn changes(&self, since: &str, limit: usize) -> Result<ChangedIds> {
         let old = decode::<3>(since)?;
         let (mut new, mut changes) = (StateVector::new(), ChangedIds::default());
-        // By id: whether a collection had it in the old state.
+        // For each changed id, whether any collection had that id in the old state.
         let mut touched = BTreeMap::<String, bool>::new();
         for collection in &self.collections {
             let (id, room) = (collection_id(collection), limit.min(MAX_CHANGES) - touched.len());

@@ -27,7 +27,7 @@ const MAX_EMBEDDED_UID: usize = 130;
 /// How long one call may read the content of items.
 const MAX_READING_TIME: Duration = Duration::from_secs(30);
 
-/// Lines of all instances that one call reads. Each instance repeats those of its series, such as the attendees.
+/// The most lines of all instances that one call reads. Each instance repeats the lines of its series, such as the attendees.
 const MAX_INSTANCE_LINES: usize = 200_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -66,7 +66,7 @@ impl ItemType {
         (self == Self::Event && start.unsigned_abs() < 1 << 38).then_some((id, start))
     }
 
-    /// A calendar may also have tasks.
+    /// Whether an item is of this type. A calendar may also contain tasks, which are not events.
     pub(crate) fn has(self, item: &Item) -> bool {
         self == Self::Card || item.outline.as_ref().is_some_and(|it| it.component == "VEVENT")
     }
@@ -84,12 +84,12 @@ pub(crate) fn uid_of(collection: &Collection, id: Uid, uid: Option<&String>) -> 
         .unwrap_or_else(|| format!("{SUBSTITUTE}{}-{}", collection.id(), id.get()))
 }
 
-/// The first `octets` octets of the BLAKE3 hash, in hexadecimal.
+/// The first `octets` bytes of the BLAKE3 hash, in hexadecimal.
 pub(crate) fn digest(data: &[u8], octets: usize) -> String {
     HEXLOWER.encode(blake3::hash(data).as_bytes().get(..octets).unwrap_or_default())
 }
 
-/// It is short, because states name all collections of an account.
+/// The JMAP id of a collection. It is short, because a state string names all collections of an account.
 pub(crate) fn collection_id(collection: &Collection) -> String {
     format!("K{}", digest(collection.id().as_bytes(), 5))
 }
@@ -98,17 +98,17 @@ pub(crate) fn user_of(call: &JmapCall) -> Result<User> {
     Ok(call.groupware_user()?)
 }
 
-/// One snapshot. Its functions block.
+/// The address books or calendars of an account, in one snapshot of the store. Its methods block.
 pub(crate) struct CollectionsView<'r> {
     pub call: &'r JmapCall,
     pub reader: Reader<'r>,
     pub kind: ItemType,
-    /// Those of the account whose items the user may read.
+    /// The collections of the account whose items the user may read.
     pub collections: Vec<Collection>,
     /// The items whose ids do not contain their UID: the index of the collection, and the id there.
     hashed: OnceCell<HashMap<String, Vec<(usize, Uid)>>>,
     began: Instant,
-    /// Of the instances that were read so far.
+    /// The number of lines in the instances that were read so far.
     lines: Cell<usize>,
 }
 
@@ -121,12 +121,12 @@ pub(crate) struct OpenObject {
     pub id: String,
     /// For an instance, its original start. Its id is that of the event, a hyphen, and this number.
     pub instance: Option<i64>,
-    /// The item whose content it has.
+    /// The stored item whose content this object shows.
     pub shown: ItemCopy,
-    /// The other items with its UID.
+    /// The other stored items with the same UID.
     pub others: Vec<ItemCopy>,
     pub content: Component,
-    /// Its JSContact or JSCalendar.
+    /// The object as JSContact or JSCalendar.
     pub json: JsonObject,
 }
 
@@ -161,7 +161,7 @@ pub(crate) fn with_view<T>(
     })
 }
 
-/// The same on the user's share of the thread pool.
+/// Reads from a [`CollectionsView`], on the user's share of the thread pool.
 pub(crate) async fn read<T: Send + 'static>(
     kind: ItemType,
     call: &JmapCall,
@@ -193,7 +193,7 @@ impl CollectionsView<'_> {
         Ok(items.filter(move |item| item.as_ref().map_or(true, |item| kind.has(item))))
     }
 
-    /// The items that have an id, the one that was changed last first.
+    /// The stored items that have this JMAP id, the most recently changed first.
     pub(crate) fn copies(&self, id: &str) -> Result<Vec<ItemCopy>> {
         let encoded = id.strip_prefix(self.kind.select("CU", "EU"));
         let uid = encoded.and_then(|it| String::from_utf8(BASE32_NOPAD.decode(it.as_bytes()).ok()?).ok());
@@ -301,7 +301,7 @@ impl CollectionsView<'_> {
         }))
     }
 
-    /// The content of an item. Of a private event, all but its owner get only the times.
+    /// The content of an item. For a private event, everybody but its owner gets only the times.
     pub(crate) fn content(&self, collection: &Collection, item: &Item) -> Result<Component> {
         self.check_time()?;
         let mut object = Component::parse(&self.reader.data(collection, item)?)?;
@@ -323,7 +323,7 @@ fn finder<'a>(event: &'a Component, zones: &'a Zones) -> Result<InstanceFinder<'
     Ok(InstanceFinder::new(event, zones, &mut Budget::default()).map_err(cannot_calculate)?)
 }
 
-/// The lines that each instance of an entry has. A long one counts once for each KiB.
+/// The number of lines that each instance of an entry has. A long line counts once for each KiB.
 fn lines_of(entry: &Component) -> usize {
     let repeated = entry
         .properties

@@ -23,10 +23,10 @@ use store::{read::directory::account_state, store::Store};
 
 pub use self::{email::AnsweredCopy, unread::count_unread};
 
-/// The commands that change an email in all its mailboxes must fit into one batch.
+/// The most mailboxes of one email. The commands that change an email in all its mailboxes must fit into one batch.
 const MAX_MAILBOXES_PER_EMAIL: usize = 100;
 
-/// RFC 8621 §1.3.1
+/// The capability `urn:ietf:params:jmap:mail`. RFC 8621 §1.3.1
 pub static MAIL: Capability = Capability {
     uri: "urn:ietf:params:jmap:mail",
     session: |_| json!({}),
@@ -105,7 +105,7 @@ fn limits(call: &JmapCall, _: &Store) -> Result<Option<Value>> {
     if !call.has_owner_rights() && account(call)?.mailboxes()?.all.is_empty() {
         return Ok(None);
     }
-    // Base64 makes four octets of three, and its lines have an end.
+    // Attachments may have 72 % of the message size: Base64 turns three bytes into four, and adds line ends.
     let attachments = call.config().imap.max_message_size.as_bytes() / 100 * 72;
     Ok(Some(json!({
         "maxMailboxesPerEmail": MAX_MAILBOXES_PER_EMAIL,
@@ -142,7 +142,7 @@ fn states(call: &JmapCall, store: &Store) -> Result<Vec<(&'static str, String)>>
     ])
 }
 
-/// The blob of an email has the id of the email.
+/// Finds the blob of an email, whose blob id is the email's id.
 fn blob(call: &JmapCall, _: &Store, id: &str) -> Result<Option<BlobSource>> {
     let Some(id) = MessageId::from_object_id(id) else {
         return Ok(None);

@@ -21,10 +21,10 @@ pub(crate) use self::{
 };
 use crate::{account, changes::CANNOT_CALCULATE};
 
-/// Octets of one level of a name.
+/// The most bytes in one level of a mailbox name.
 pub(crate) const MAX_NAME_OCTETS: usize = 255;
 const COUNTS: [&str; 4] = ["totalEmails", "unreadEmails", "totalThreads", "unreadThreads"];
-/// `shareWith` is the last one.
+/// The properties of a Mailbox. `shareWith` must stay the last one.
 const PROPERTIES: [&str; 12] = [
     "id",
     "name",

@@ -54,7 +54,8 @@ pub(crate) async fn query(call: JmapCall, mut args: MethodArguments) -> Result<V
     account.read(read).await
 }
 
-/// Every email that may have moved is removed, and added again if it still matches. `upToId` is ignored, as the RFC allows.
+/// `Email/queryChanges`. Every email that may have moved is removed, and added again if it still matches. `upToId` is ignored, as
+/// the RFC allows.
 pub(crate) async fn changes(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
     let (changes, account) = (QueryChangesCall::parse(&mut args)?, account(&call)?);
     let selection = EmailQuery::new(&call, &account, &changes.filter, &changes.sort, &mut args)?;
@@ -90,7 +91,7 @@ struct EmailQuery {
     filter: EmailFilter,
     order: EmailOrder,
     collapses: bool,
-    /// The cache key of its results.
+    /// The cache key of the query's results.
     name: Id,
 }
 
@@ -159,7 +160,7 @@ impl EmailQuery {
         Ok(QueryResults::Found(ids))
     }
 
-    /// At least the wanted results, and whether these are all.
+    /// Searches for at least the wanted results. Also returns whether the results are complete.
     fn search<'e>(&self, search: &mut EmailSearch<'e>, wanted: Wanted) -> Result<(Vec<MessageId>, bool)> {
         let rows = search.emails.index.list(self.filter.mailbox, false).rows();
         let (rows, is_filtered): (Box<dyn Iterator<Item = &IndexRow>>, _) = match &self.order {

@@ -15,7 +15,7 @@ use crate::{
     query::filter::{EmailFilter, SearchLimit, unless_expunged},
 };
 
-/// Octets at the beginning of a message in which words are looked for.
+/// The number of bytes at the beginning of a message that are searched for words.
 const MAX_READ_OCTETS: u64 = 512 << 10;
 
 pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Value> {

@@ -1,6 +1,6 @@
-//! `Email/countUnread`: the figures beside the folders and labels of the web app.
+//! `Email/countUnread`: the unread counts beside the folders and labels of the web app.
 //!
-//! `unreadThreads` of RFC 8621 §2 also counts a thread whose unread email is in another mailbox, so Sent would have a figure after
+//! `unreadThreads` of RFC 8621 §2 also counts a thread whose unread email is in another mailbox, so Sent would show a count after
 //! each reply. Here a thread counts for a mailbox only if an unread email is in it.
 //!
 //! The index knows how many unread emails a mailbox has, so its list is read only down to the oldest of them. The answer is cached
@@ -21,7 +21,7 @@ use store::read::mailbox;
 
 use crate::account;
 
-/// About how much memory one figure of a cached answer takes.
+/// The approximate memory, in bytes, that one count takes in a cached answer.
 const FIGURE_BYTES: usize = 300;
 
 #[derive(Default)]
@@ -67,7 +67,8 @@ pub async fn count_unread(call: JmapCall, _: MethodArguments) -> Result<Value> {
     account(&call)?.read(read).await
 }
 
-/// The unread threads by mailbox, and the unread emails and threads by keyword. Mail in `thrown_away` is unread for no keyword.
+/// The unread threads by mailbox, and the unread emails and threads by keyword. Mail in the mailboxes `thrown_away` (Junk and
+/// Trash) is not counted for any keyword.
 fn count(emails: &Emails, thrown_away: &[MailboxId]) -> Result<(JsonObject, JsonObject)> {
     let index = &emails.index;
     let mut by_mailbox = JsonObject::new();
@@ -154,7 +155,7 @@ fn label_keywords(emails: &Emails) -> Result<HashMap<(MailboxId, u8), String>> {
     Ok(names)
 }
 
-/// As for `unreadEmails`: neither read nor a draft. RFC 8621 §2
+/// Whether an email is unread, as `unreadEmails` defines it: neither read nor a draft. RFC 8621 §2
 fn is_unread(index: &EmailIndex, email: &IndexRow) -> bool {
     let has = |flag| index.has_keyword(email, &Flags::new(flag, []));
     !has(SystemFlags::SEEN) && !has(SystemFlags::DRAFT)

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use spam::Categories;
 use store::{key::filter::ModelKey, store::Store};
 
-/// Bytes at the beginning of a message in which its header is looked for.
+/// The number of bytes at the beginning of a message that are searched for its header.
 const MAX_HEADER_BYTES: u64 = 64 << 10;
 
 pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
@@ -24,7 +24,7 @@ pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Val
     Ok(json!({"categories": found}))
 }
 
-/// The name of a category by each id. Emails that are gone are left out.
+/// The name of each email's category, by the email's id. Emails that are gone are left out.
 fn categories_of(call: &JmapCall, store: &Store, ids: Vec<String>) -> Result<JsonObject> {
     let account = jmap_mail::account(call)?;
     let emails = account.emails()?;

@@ -72,7 +72,8 @@ pub(crate) fn places(email: &IndexedEmail) -> Vec<(MailboxId, Uid)> {
         .collect()
 }
 
-/// Gives the whole text to a function, on a thread that may block. `tooLarge` if SMTP would not take it.
+/// Gives the whole text to a function, on a thread that may block. Fails with `tooLarge` if SMTP would not accept a message of this
+/// size.
 pub(crate) async fn with_text<T: Send + 'static>(
     call: &JmapCall,
     email: &IndexedEmail,

@@ -1,4 +1,4 @@
-//! Identity (RFC 8621 §6). Each address that the account may send as has one, which is stored only once it is changed.
+//! Identity (RFC 8621 §6). Each address that the account may send as has an identity, which is stored only once it is changed.
 
 mod signature;
 
@@ -24,7 +24,7 @@ use crate::{
     outbox::change_outbox,
 };
 
-/// Identities that a user has created or changed. Their size is limited by that of a record.
+/// The most identities that a user may create or change. Their size is limited by the size of a store record.
 const MAX_STORED: usize = 100;
 const MUTABLE: [&str; 5] = ["name", "replyTo", "bcc", "textSignature", "htmlSignature"];
 
@@ -43,7 +43,7 @@ pub(crate) static IDENTITY: ListedType = ListedType {
     terms: QueryTerms::NONE,
 };
 
-/// Aliases that are offered as identities. The user can add identities for the others.
+/// The most aliases that are offered as identities. The user can add identities for the others.
 const MAX_ALIASES: usize = 50;
 
 #[derive(Serialize, Deserialize)]
@@ -71,7 +71,8 @@ fn list(call: &JmapCall, store: &Store) -> Result<Vec<Value>> {
     let connected = directory.provider_senders(&store.snapshot(), call.account)?;
     let connected = connected.into_iter().map(|source| source.address);
 
-    // Each with the account whose name it has. A group comes first, in case its address is also an identity.
+    // Each address is paired with the account whose display name it uses. A group comes first, in case its address is also an
+    // identity.
     let groups = directory.group_senders(call.account).into_iter();
     let groups = groups.map(|(group, address)| (group, address.clone()));
     let others = groups.chain(
@@ -99,7 +100,7 @@ fn list(call: &JmapCall, store: &Store) -> Result<Vec<Value>> {
         put(&mut identity, "mayDelete", false);
         all.push(identity);
     }
-    // An administrator may have taken an address away.
+    // Stored identities are checked again, because an administrator may have taken their address away.
     all.extend(
         stored
             .into_iter()
@@ -112,8 +113,8 @@ fn list(call: &JmapCall, store: &Store) -> Result<Vec<Value>> {
     Ok(all)
 }
 
-/// Leaves the identities from which a restricted credential may send. It cannot create identities, so it gets one for each of its
-/// senders that has none, such as an address in a domain of the account.
+/// Keeps only the identities from which a restricted credential may send. Such a credential cannot create identities, so it gets
+/// one for each of its senders that has none, such as an address in a domain of the account.
 fn keep_listed_senders(call: &JmapCall, all: &mut Vec<Value>) -> Result<()> {
     let address_of = |identity: &Value| EmailAddress::parse_utf8(text(identity, "email")).ok();
     all.retain(|identity| address_of(identity).is_some_and(|from| call.access().may_send(&from)));
@@ -185,7 +186,7 @@ fn checked(id: &str, mut object: JsonObject) -> Result<Value> {
     Ok(identity)
 }
 
-/// A session needs a proof to put addresses into `bcc` or `replyTo`, which sends the user's later mail to others.
+/// A session must re-authenticate to put addresses into `bcc` or `replyTo`, which sends the user's later mail to others.
 pub(crate) fn sensitivity(args: &MethodArguments) -> Sensitivity {
     let objects = ["create", "update"]
         .into_iter()

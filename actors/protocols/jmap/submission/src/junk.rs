@@ -15,7 +15,7 @@ use store::{
 
 use crate::email;
 
-/// A reason for programs, which word it in their user's language.
+/// A machine-readable reason why a message is in Junk. Clients word it in their user's language.
 #[derive(Clone, Copy)]
 enum Cause {
     Moved,
@@ -108,7 +108,7 @@ fn explain(call: &JmapCall, store: &Store, email: &IndexedEmail) -> Result<Expla
         }
     }
 
-    // Signals alone are no reason: most mail has some.
+    // Spam signals are listed only if there is another cause, because most mail has some signals.
     let report = content.and_then(|content| Report::of_fields(&content.prefix));
     if let Some(report) = report.filter(|_| !was_moved && !explanation.causes.is_empty()) {
         let signs = report.reasons().into_iter().map(|reason| reason.sentence);

@@ -10,10 +10,10 @@ use jmap_server::{JmapCall, Result};
 use serde_json::Value;
 use store::store::Store;
 
-/// Tests an object against the value of a filter condition; `None` if that has the wrong type.
+/// Tests an object against the value of a filter condition; `None` if the value has the wrong type.
 pub(crate) type ConditionTest = fn(object: &Value, wanted: &Value) -> Option<bool>;
 
-/// What a query may name.
+/// The filter conditions and sort properties that a query of this type supports.
 pub(crate) struct QueryTerms {
     pub(crate) conditions: &'static [(&'static str, ConditionTest)],
     /// Sort properties, with the property of the object that each compares.
@@ -30,7 +30,7 @@ pub(crate) struct ListedType {
 }
 
 impl ListedType {
-    /// For push. Blocks.
+    /// The type's name and current state, for push. Blocks.
     pub(crate) fn state(&self, call: &JmapCall, store: &Store) -> Result<(&'static str, String)> {
         Ok((self.name, state_of(&(self.list)(call, store)?)))
     }
@@ -141,7 +141,7 @@ fn state_of(all: &[Value]) -> String {
     digest(&String::from_iter(all.iter().map(Value::to_string)))
 }
 
-/// Refuses what a call creates and destroys of a type with one object.
+/// Refuses all creates and destroys of a call, for a type that has exactly one object.
 pub(crate) fn keep_singleton(set: &mut SetCall) {
     for (creation, _) in set.creates() {
         set.created(&creation, Err(JmapError::new("singleton")));
@@ -187,7 +187,7 @@ pub(crate) fn name_contains(object: &Value, wanted: &Value) -> Option<bool> {
     )
 }
 
-/// An object after a patch, which may name other properties than `mutable` only with the values that they have.
+/// Applies a patch to an object. Properties that are not in `mutable` may only be set to the values that they already have.
 pub(crate) fn patched(old: &Value, patch: &PatchObject, mutable: &[&str]) -> Result<Value> {
     let mut new = old.clone();
     patch.apply(&mut new)?;

@@ -16,10 +16,10 @@ use store::{
 /// The capability of the webmail.
 pub(crate) const WEBMAIL: &str = "urn:angarium:jmap:webmail";
 
-/// A longer HOLDFOR means "send later", not a delay for undo.
+/// The longest HOLDFOR that counts as a delay for undo. A longer one means "send later".
 pub(crate) const MAX_UNDO: Duration = Duration::from_secs(60);
 
-/// Blocks.
+/// Reads the outbox record of the call's account. Blocks.
 pub(crate) fn outbox(call: &JmapCall, store: &Store) -> Result<Outbox> {
     Ok(store::read::outbox::outbox(
         &store.snapshot(),

@@ -18,7 +18,8 @@ use crate::{
 
 const ID: &str = "singleton";
 pub(crate) const MAX_BYTES: usize = 64 << 10;
-/// Patches could nest objects without end, and what is deeper than 128 levels could not be read again.
+/// The deepest nesting of the preferences. Patches could nest objects without end, and what is deeper than 128 levels could not be
+/// read again.
 const MAX_DEPTH: usize = 32;
 
 pub(crate) static PREFERENCES: ListedType = ListedType {
@@ -51,7 +52,7 @@ fn object(stored: Option<&Preferences>) -> Result<Value> {
     Ok(object)
 }
 
-/// Without `properties` it returns all that the object has. Any name can be asked for.
+/// `Preferences/get`. Without `properties` it returns all properties of the object. Any property name can be asked for.
 pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
     let (state, all) = PREFERENCES.read(&call).await?;
     let names = all.iter().filter_map(Value::as_object).flat_map(JsonObject::keys);
@@ -79,15 +80,15 @@ async fn update(call: &JmapCall, id: &str, patch: &PatchObject) -> Result<Value>
     Ok(Value::Null)
 }
 
-/// Edits the preferences of the account of the call, and again if they were changed at the same time. This checks no rights.
+/// Edits the preferences of the account of the call, and retries if they were changed at the same time. This checks no rights.
 pub(crate) async fn change(call: &JmapCall, edit: impl Fn(&mut Value) -> Result<()>) -> Result<()> {
-    // An older node would not delete the record with its account.
+    // All nodes must be upgraded first: an older node would not delete the record with its account.
     directory::require_level(call.admin(), directory::APP_FORMAT_LEVEL).await?;
 
     retry_stale(|| try_change(call, &edit)).await
 }
 
-/// Writing the preferences fails as stale if another change has come between the read and the write.
+/// One attempt to edit the preferences. It fails as stale if another change has come between the read and the write.
 async fn try_change(call: &JmapCall, edit: &impl Fn(&mut Value) -> Result<()>) -> Result<()> {
     let old = call.read(read_stored).await?;
     let mut changed = object(old.as_ref())?;

@@ -20,9 +20,9 @@ use crate::team_copy::find_recent;
 /// What became of a submission that is about to be released.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// It is canceled, its email is a draft, and its sender is told.
+    /// The submission is canceled, its email is a draft again, and its sender is notified.
     Returned,
-    /// It goes to the queue, which checks it again.
+    /// The submission goes to the queue, which checks it again.
     Release,
 }
 
@@ -36,7 +36,7 @@ pub(crate) async fn return_if_stopped(
     let stopped = match StoppedMail::find(node, directory, tenant, message).await {
         Ok(Some(stopped)) => stopped,
         Err(error) if matches!(error.kind, ProblemKind::Unavailable) => return Err(error),
-        // The queue retries a message that cannot be read, and reports it in the end.
+        // Release a message that cannot be read: the queue retries it, and finally reports it.
         Ok(None) | Err(_) => return Ok(Verdict::Release),
     };
 

@@ -66,7 +66,8 @@ fn vacation(rules: &MailRules) -> Value {
     })
 }
 
-/// `audience` is no property of RFC 8621, so only a client that uses the webmail's capability gets it. RFC 8620 §1.8
+/// `VacationResponse/get`. `audience` is no property of RFC 8621, so only a client that uses the webmail's capability gets it. RFC
+/// 8620 §1.8
 pub(crate) async fn get_vacation(call: JmapCall, args: MethodArguments) -> Result<Value> {
     let knows_audience = call.uses(crate::outbox::WEBMAIL);
     let mut answer = VACATION.get(call, args).await?;
@@ -95,7 +96,7 @@ pub(crate) async fn set_vacation(call: JmapCall, mut args: MethodArguments) -> R
     VACATION.end_set(&call, set).await
 }
 
-/// Returns the properties that differ from what the client has set.
+/// Applies a patch to the vacation reply. Returns the properties that differ from what the client has set.
 fn update_vacation(rules: &mut MailRules, patch: &PatchObject) -> Result<Value> {
     let wanted = patched(&vacation(rules), patch, VACATION.properties)?;
     let mut object = wanted.as_object().cloned().unwrap_or_default();
@@ -117,9 +118,9 @@ fn update_vacation(rules: &mut MailRules, patch: &PatchObject) -> Result<Value> 
 
     let html = take("htmlBody")?;
     html.iter().try_for_each(|html| check_vacation_html(html))?;
-    // A reply always has a text. One that was made of the HTML follows it.
+    // A reply always has a plain text. If that text was derived from the HTML, it is derived again when the HTML changes.
     let old_text_of_html = vacation_html::get(rules).map(|old| as_text(&old));
-    // By words, because a stored text may have been laid out by an earlier version.
+    // Compare word by word, because a stored text may have been laid out by an earlier version.
     let is_of_html = |text: &str| {
         old_text_of_html
             .as_ref()
@@ -202,7 +203,7 @@ fn rule_id(number: u32) -> String {
 pub(crate) async fn set_rules(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
     let (mut set, address) = (MAIL_RULE.begin_set(&call, &mut args).await?, call.address()?);
     let change = |rules: &mut MailRules| {
-        // First, so that one call can replace a rule.
+        // Destroys come first, so that one call can replace a rule.
         for id in set.destroys() {
             let found = rules
                 .rules

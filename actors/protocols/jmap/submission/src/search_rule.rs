@@ -95,9 +95,9 @@ fn parse(id: &str, mut object: JsonObject) -> Result<SearchRule> {
     rule.checked()
 }
 
-/// Edits the list, and again if the rules were changed at the same time.
+/// Edits the list of search rules, and retries if the rules were changed at the same time.
 async fn change(call: &JmapCall, edit: impl Fn(&mut Vec<SearchRule>) -> Result<()>) -> Result<()> {
-    // An older node would drop the search rules when it saves the others.
+    // All nodes must be upgraded first: an older node would drop the search rules when it saves the other rules.
     directory::require_level(call.admin(), directory::APP_FORMAT_LEVEL).await?;
 
     let address = call.address()?;

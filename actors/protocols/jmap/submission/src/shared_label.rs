@@ -18,7 +18,8 @@ use crate::{
 const PROPERTY: &str = "sharedLabels";
 /// The longest name of a label. It is Gmail's limit, so that imported labels fit.
 const MAX_NAME_CHARACTERS: usize = 225;
-/// The size of all shared labels as JSON. It is half of what preferences may have, so that colleagues cannot use up the owner's room.
+/// The maximum size of all shared labels as JSON. It is half of what preferences may have, so that colleagues cannot use up the
+/// owner's room.
 const MAX_BYTES: usize = preferences::MAX_BYTES / 2;
 
 /// What the web app needs for labels, in the user's own account and in shared ones.
@@ -157,7 +158,8 @@ fn refuse_taken_name(labels: &JsonObject, name: &str) -> Result<()> {
     }
 }
 
-/// A label as it is stored. The browsers of colleagues use its colour in a style, so nothing else may stand there.
+/// Validates a label, and returns it as it is stored. The browsers of colleagues put its colour into CSS, so that value must be
+/// nothing but a colour.
 fn checked(label: &Value) -> Result<Value> {
     let name = text(label, "name");
     if name.trim().is_empty() || name.chars().count() > MAX_NAME_CHARACTERS || name.contains(char::is_control)

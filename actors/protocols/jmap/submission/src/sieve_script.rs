@@ -33,7 +33,7 @@ pub(crate) static SIEVE_SCRIPT: ListedType = ListedType {
     },
 };
 
-/// The objects, with their texts.
+/// The account's `SieveScript` objects, each with its source text.
 fn scripts(call: &JmapCall, store: &Store) -> Result<Vec<(Value, String)>> {
     let view = store.snapshot();
     let list = script_list(&view, call.tenant, call.account)?;
@@ -85,13 +85,13 @@ pub(crate) async fn validate(call: JmapCall, mut args: MethodArguments) -> Resul
     }
 }
 
-/// A script can redirect mail, so a session needs a proof.
+/// A script can redirect mail, so a web session must re-authenticate to change one.
 pub(crate) const fn sensitivity(_: &MethodArguments) -> Sensitivity {
     Sensitivity::Sensitive
 }
 
 pub(crate) async fn set(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
-    // A script can redirect mail.
+    // A script can redirect mail, so changing it needs the scopes to read and to send mail.
     call.require(Scope::MailRead)?;
     call.require(Scope::MailSend)?;
     let activate: Option<String> = args.take("onSuccessActivateScript")?;

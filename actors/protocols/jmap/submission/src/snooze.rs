@@ -64,7 +64,7 @@ async fn create(call: &JmapCall, mut object: JsonObject) -> Result<Value> {
     let until = until.ok_or_else(|| JmapError::invalid_property("until", "not a UTCDate"))?;
     no_other_properties(&object)?;
     let to = jmap_mail::account(call)?.ensure_role(SpecialUse::Snoozed).await?;
-    // Copies in other mailboxes stay.
+    // Snoozing leaves the email's copies in other mailboxes where they are.
     let (mut from, inbox) = (email::places(&email), call.directory().inbox(call.account));
     if from
         .iter()

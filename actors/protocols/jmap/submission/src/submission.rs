@@ -42,7 +42,7 @@ const PROPERTIES: [&str; 9] = [
     "mdnBlobIds",
 ];
 
-/// An extension, which is returned only if it is named.
+/// A property of our own extension, which is returned only if it is named.
 const DELIVERY_TIMES: &str = "deliveryTimes";
 
 const TERMS: QueryTerms = QueryTerms {
@@ -51,7 +51,7 @@ const TERMS: QueryTerms = QueryTerms {
             Some(wanted.as_array()?.contains(&it["identityId"]))
         }),
         ("emailIds", |it, wanted| {
-            // An email has several ids if its thread was merged.
+            // Compare by message id, because an email has several JMAP ids if its thread was merged.
             let email = MessageId::from_object_id(text(it, "emailId"));
             Some(
                 wanted
@@ -213,7 +213,7 @@ pub(crate) async fn set(call: JmapCall, mut args: MethodArguments) -> Result<Val
     let updates: Option<JsonObject> = args.take("onSuccessUpdateEmail")?;
     let destroys: Option<Vec<String>> = args.take("onSuccessDestroyEmail")?;
     let revision = call.read(visible_outbox).await?.revision;
-    // The store checks it again for the first message, because another node may have got the same request.
+    // The store checks `ifInState` again for the first message, because another node may have got the same request.
     let has_state = args.members.get("ifInState").is_some_and(Value::is_string);
     let mut expected = (has_state && call.access().is_unrestricted()).then_some(revision);
     let mut set = SetCall::parse(&mut args, &revision.to_string())?;
@@ -227,7 +227,7 @@ pub(crate) async fn set(call: JmapCall, mut args: MethodArguments) -> Result<Val
     for (creation, properties) in set.creates() {
         let sent = note(send::submit_once(&call, &creation, properties, expected).await);
         if sent.is_ok() {
-            // Its delivery changes the state at any moment from now on.
+            // Stop expecting a revision: the delivery of this submission may change the state at any moment from now on.
             expected = None;
             if let Some(condition) = call.condition() {
                 condition.lift().await;
@@ -317,7 +317,7 @@ async fn cancel(call: &JmapCall, id: &str, submission: SubmittedMail) -> Result<
             OutboxChange::Cancel(submission.message, draft),
         )])
     };
-    // If the draft cannot be moved, the message is canceled without that.
+    // If the draft cannot be moved back, the message is canceled without moving it.
     let Err(_) = cancel(draft).await else {
         return Ok(submission);
     };

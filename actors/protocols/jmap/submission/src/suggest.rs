@@ -14,12 +14,13 @@ use serde_json::{Value, json};
 use store::{read::mailbox::mailboxes, store::Store};
 
 const MAX_SUGGESTIONS: usize = 200;
-/// Sent messages that are read, and recipients of each.
+/// The most sent messages that are read, and the most recipients of each message.
 const MAX_MESSAGES: usize = 1000;
 const MAX_RECIPIENTS: usize = 20;
-/// Octets of header fields that are read.
+/// The most bytes of header fields that are read in total.
 const MAX_OCTETS: u64 = 8 << 20;
-/// Accounts that are tested in one pass. The index also offers those that have the text within a word, which may be all.
+/// The most accounts that are tested in one pass. The index also returns accounts that have the text inside a word, which may be
+/// all accounts.
 const MAX_CANDIDATES: usize = 1000;
 /// The half-life of a message's weight, in seconds.
 const HALF_LIFE: f64 = 30.0 * 24.0 * 3600.0;
@@ -53,7 +54,7 @@ fn matches(address: &EmailAddress, name: Option<&str>, wanted: &str) -> bool {
         .all(|word| known.match_indices(word).any(begins_word))
 }
 
-/// The recipients of sent mail with their last names, the most used first.
+/// The recipients of sent mail each with its most recent display name, the most used first.
 fn history(call: &JmapCall, store: &Store) -> Result<Vec<(EmailAddress, Option<String>)>> {
     let (account, now) = (call.mail()?, call.now());
     let mut all = mailboxes(&store.snapshot(), call.tenant, call.account)?.into_iter();
@@ -68,7 +69,7 @@ fn history(call: &JmapCall, store: &Store) -> Result<Vec<(EmailAddress, Option<S
         .take(MAX_MESSAGES)
     {
         let mut message = account.open(sent.id, view, row).content;
-        // It may have been deleted since.
+        // The message may have been deleted since it was listed.
         let fields = message
             .fields(&account.source(), &[], &selection)
             .unwrap_or_default();

@@ -25,10 +25,10 @@ use store::{
 
 use crate::outbox::MAX_UNDO;
 
-/// An email that is being sent is looked for among so many of the last UIDs of each mailbox.
+/// An email that is being sent is searched for among this many of the last UIDs of each mailbox.
 const RECENT_UIDS: u32 = 1000;
 
-/// Makes or removes the group's copy after a submission was created, released or canceled. Repeating it does no harm.
+/// Makes or removes the group's copy after a submission was created, released or canceled. Repeating the call does no harm.
 pub(crate) async fn update(node: &Node, tenant: TenantId, member: AccountId, message: MessageId) {
     if let Err(why) = try_update(node, tenant, member, message).await {
         tracing::warn!(target: "angarium::queue", account = %member, %message, %why, "cannot update the copy in the Sent mailbox of a group");
@@ -99,7 +99,7 @@ fn plan(
             Ok(Some((to, Command::CopyMessages(copy))))
         }
         Some((mailbox, uid)) if !is_sent && submission.status == UndoStatus::Canceled => {
-            // Outside of Sent it may be the group's own email, which the member has copied to send it.
+            // Only a copy in Sent is removed. Elsewhere it may be the group's own email, which the member has copied to send it.
             if mailbox != sent_mailbox(view, tenant, group)? {
                 return Ok(None);
             }
@@ -114,7 +114,8 @@ fn plan(
     }
 }
 
-/// A message that is held only for undo counts, so that colleagues see an answer at once.
+/// Whether a submission gets a copy in the group's Sent. A message that is held only for undo counts as sent, so that colleagues
+/// see an answer at once.
 fn counts_as_sent(submission: &SubmittedMail, now: Timestamp) -> bool {
     match submission.status {
         UndoStatus::Final => true,

@@ -46,7 +46,7 @@ const RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 const RETRY: Duration = Duration::from_secs(5);
 /// The longest sleep, because the clock may be set meanwhile.
 const MAX_SLEEP: Duration = Duration::from_secs(60);
-/// Accounts that are handled at once.
+/// The most accounts that are handled at once.
 const PARALLEL: usize = 64;
 
 type TenantAccount = (TenantId, AccountId);
@@ -98,10 +98,10 @@ fn start(ctx: &Context<String>, node: Node, directory: Option<Directory>) -> Hel
     task.hold()
 }
 
-/// What an account waits for.
+/// The times and changes after which an account's outbox must be checked again.
 #[derive(Default)]
 struct Awaited {
-    /// The system's time of the next visit.
+    /// The system's time at which the account is checked next.
     time: Option<Timestamp>,
     /// The ids whose changes matter: the account, mailboxes from which messages may be removed, and messages in the spool.
     ids: BTreeSet<Id>,
@@ -121,7 +121,7 @@ impl Awaited {
     }
 }
 
-/// When to look at which account.
+/// The schedule that says when each account's outbox is checked.
 #[derive(Default)]
 struct Agenda {
     accounts: HashMap<TenantAccount, Awaited>,
@@ -154,7 +154,7 @@ impl Agenda {
                 has_missed = false;
             }
 
-            // After a jump of the clock, or the end of a doubt, the planned visits are at the wrong times.
+            // After a clock jump, or after the new time has been accepted, the scheduled checks are at the wrong times.
             let current = QueueTime::of(&node.clock);
             if current.has_shifted_since(planned_at) {
                 planned_at = current;
@@ -211,7 +211,7 @@ impl Agenda {
         self.by_time.extend(new.time.map(|time| (time, owner)));
         old.ids.iter().for_each(|id| _ = self.by_id.remove(id));
         self.by_id.extend(new.ids.iter().map(|id| (*id, owner)));
-        // Their changes were ignored while the account was read.
+        // Check the account again if it awaits new ids: their changes were ignored while the account was being read.
         if !new.ids.is_subset(&old.ids) {
             self.ready.insert(owner);
         }
@@ -221,7 +221,7 @@ impl Agenda {
     }
 }
 
-/// Does what is due for an account. Each change makes it ready again.
+/// Does what is due for an account. Each change causes the account to be checked again.
 async fn advance(
     node: Node,
     directory: Option<Directory>,
@@ -306,7 +306,7 @@ fn plan(
         let key = MailboxKey::new(tenant, account, id);
         matches!(mailbox::state(view, key), Ok(None)) || matches!(mailbox::message(view, key, uid), Ok(None))
     };
-    // A deleted account that can come back still has its outbox.
+    // A deleted account that can still be restored still has its outbox.
     let is_suspended =
         directory::account(view, tenant, account).is_ok_and(|it| it.is_none_or(|it| it.suspended.is_some()));
     for it in &outbox.submissions {

@@ -29,7 +29,7 @@ pub(crate) async fn unpack(call: JmapCall, mut args: MethodArguments) -> Result<
     .await
 }
 
-/// As an `EmailBodyPart`. RFC 8621 §4.1.4
+/// Describes a file from `winmail.dat` as an `EmailBodyPart`. RFC 8621 §4.1.4
 fn describe(parent: &str, file: &PackedFile) -> Value {
     let content = file.content.start as u64..file.content.end as u64;
     let media_type = file.media_type.as_deref().filter(|text| is_media_type(text));

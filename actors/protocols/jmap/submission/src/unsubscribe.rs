@@ -24,9 +24,9 @@ use crate::email;
 const LINKS: &str = "list-unsubscribe";
 const POST: &str = "list-unsubscribe-post";
 const ONE_CLICK: &str = "List-Unsubscribe=One-Click";
-/// How long the keys may take, and how long the request.
+/// The timeout for looking up the DKIM keys, and the timeout for the unsubscribe request.
 const TIME_LIMIT: Duration = Duration::from_secs(8);
-/// Octets of the subject and of the text. Their sender chooses them, and the user seems to be their author.
+/// The most bytes of an unsubscribe mail's subject and text. The list's sender chooses them, but the user appears as their author.
 const MAX_COMMAND: usize = 256;
 
 /// What a List-Unsubscribe field offers.
@@ -86,7 +86,7 @@ pub(crate) async fn unsubscribe(call: JmapCall, mut args: MethodArguments) -> Re
     });
     let message = message.await?;
     let (header, config) = (message.header(), call.config());
-    // A second field may have been added above the one that is signed.
+    // Accept only a single field: a second one may have been added above the field that is signed.
     let links = match header.values(LINKS)[..] {
         [value] => UnsubscribeLinks::parse(value),
         _ => UnsubscribeLinks::default(),
@@ -115,7 +115,7 @@ pub(crate) async fn unsubscribe(call: JmapCall, mut args: MethodArguments) -> Re
     Ok(json!({"method": null, "url": links.url.filter(|url| url.has_tls).map(|url| url.to_string())}))
 }
 
-/// Whether a signature covers both fields, and was valid when the message came. RFC 8058 §4
+/// Whether a DKIM signature covers List-Unsubscribe and List-Unsubscribe-Post, and was valid when the message came. RFC 8058 §4
 async fn is_signed(client: &WebClient, header: &SignedHeader<'_>, received: Timestamp) -> bool {
     let mut signatures = header.signatures();
     signatures.retain(|it| it.covers(LINKS) && it.covers(POST));
@@ -134,7 +134,7 @@ async fn is_signed(client: &WebClient, header: &SignedHeader<'_>, received: Time
     false
 }
 
-/// Without cookies or credentials, and without following a redirect. RFC 8058 §3.1
+/// Sends the one-click POST, without cookies or credentials, and without following a redirect. RFC 8058 §3.1
 async fn post(target: &WebhookTarget<'_>, client: &WebClient) -> Result<(), JmapError> {
     let request = Request::builder()
         .method(Method::POST)

@@ -19,9 +19,9 @@ use super::{MAX_FIELD, MailSend, line, reply::Reply};
 use crate::{account::MailAccount, found::EmailId};
 
 const ASSISTANT_KEYWORD: &str = "$assistant";
-/// Submission removes this field.
+/// The header field that names the assistant who has written a draft. Submission removes it.
 const ASSISTANT_FIELD: &str = "Angarium-Assistant";
-/// A person must be able to check every recipient before sending.
+/// The most recipients of a draft. A person must be able to check every recipient before sending.
 const MAX_RECIPIENTS: usize = 50;
 
 /// Save a draft of plain text in the mailbox for drafts, without sending it

@@ -22,15 +22,15 @@ use crate::{
     overview::addresses,
 };
 
-/// Ids in References. With [`MAX_ID`] they fit into one field.
+/// The most ids in References. With [`MAX_ID`] they fit into one field.
 const MAX_REFERENCES: usize = 12;
-/// Bytes of a Message-ID that a reply repeats.
+/// The longest Message-ID that a reply repeats, in bytes.
 const MAX_ID: usize = 250;
-/// Characters of a subject that a reply repeats.
+/// The most characters of a subject that a reply repeats.
 const MAX_SUBJECT: usize = 500;
 
 pub(super) struct Reply {
-    /// The address to which the answered message has come, which may be a mask.
+    /// The address to which the answered message has come, which may be a masked address.
     from: EmailAddress,
     to: Vec<EmailAddress>,
     /// The other recipients of the answered message, without the account's own addresses.
@@ -91,7 +91,7 @@ impl Reply {
             references = ids_in(&value(b"in-reply-to"));
         }
         references.extend(parent.clone());
-        // The first id and the last ones tell the most. RFC 5537 §3.4.4
+        // Keep the first id and the last ones, which matter most for threading. RFC 5537 §3.4.4
         if references.len() > MAX_REFERENCES {
             references.drain(1..=references.len() - MAX_REFERENCES);
         }
@@ -108,7 +108,7 @@ impl Reply {
 
     /// Fills in what the author of the reply has left open.
     pub(super) fn complete(self, mail: &mut MailSend, is_for_all: bool) {
-        // The name would tell whose mask it is.
+        // A masked address gets no display name, which would reveal its owner.
         if message::mask::has_form(&self.from) {
             mail.from_name = None;
         }
@@ -135,7 +135,8 @@ impl Reply {
     }
 }
 
-/// One email stands for all deliveries of a message. If one of them was to a mask, that one is answered. Blocks.
+/// The header of the delivery that a reply refers to. One email stands for all deliveries of a message; a delivery to a masked
+/// address is preferred. Blocks.
 fn header_of(account: &EmailAccount, email: &IndexedEmail) -> Result<Vec<u8>, Problem> {
     let mut first = None;
     for copy in &email.copies {

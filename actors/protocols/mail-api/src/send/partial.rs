@@ -10,7 +10,7 @@ use store::command::Command;
 use super::{SendOnce, header_of, named_recipients, refusal, sent_copy, with_header_end};
 use crate::account::MailAccount;
 
-/// A recipient that is refused for good.
+/// A recipient that is refused permanently.
 #[non_exhaustive]
 pub struct RefusedRecipient {
     /// The recipient as the header names it, which need not be a valid address.
@@ -38,10 +38,10 @@ pub struct AddressedMail {
 }
 
 impl SendOnce {
-    /// Finds the recipients that are refused for good. Nothing is sent yet.
+    /// Finds the recipients that are refused permanently. Nothing is sent yet.
     ///
     /// # Errors
-    /// When the message has no recipients, its sender is refused, or a recipient is refused for the time being.
+    /// Fails if the message has no recipients, its sender is refused, or a recipient is refused temporarily.
     pub async fn check_recipients(
         self,
         context: &AdminContext,
@@ -102,7 +102,7 @@ impl AddressedMail {
     /// Sends the message, keeps the copy, and makes the other changes and the one of `notice`: all or nothing.
     ///
     /// # Errors
-    /// Why the message is refused.
+    /// Fails with the reason why the message is refused.
     pub async fn send(
         self,
         context: &AdminContext,

@@ -9,18 +9,18 @@ use hyper::{
     header::{CONTENT_SECURITY_POLICY, REFERRER_POLICY, X_DNS_PREFETCH_CONTROL},
 };
 
-/// Most mail is written for this mode, in which an image in a table cell has no gap below it.
+/// The doctype of the frames. Most mail is written for its rendering mode, in which an image in a table cell has no gap below it.
 const DOCTYPE: &str =
     r#"<!DOCTYPE html PUBLIC "-//W3C//DTD XHTML 1.0 Transitional//EN" "about:legacy-compat">"#;
 
-/// `allow-modals` is for printing; the element of a shown mail does not have it.
+/// The frame that shows a mail. `allow-modals` is for printing; the iframe element of a shown mail does not have it.
 const READER: Frame = Frame {
     script: "reader-frame.js",
     sandbox: "allow-scripts allow-popups allow-popups-to-escape-sandbox allow-modals",
     image_sources: "blob: data:",
 };
 
-/// It has the origin of the page, which calls its editor directly.
+/// The frame of the HTML editor. It has the origin of the page, which calls the editor directly.
 const EDITOR: Frame = Frame {
     script: "editor-frame.js",
     sandbox: "allow-scripts allow-same-origin",
@@ -30,7 +30,7 @@ const EDITOR: Frame = Frame {
 /// A document that allows the styles of mail, and no script but its own.
 #[derive(Clone, Copy)]
 pub(super) struct Frame {
-    /// The file with that script. It is put inline, so that the policy need not allow any address.
+    /// The file with the frame's own script. The script is put inline, so that the policy need not allow any address.
     pub(super) script: &'static str,
     sandbox: &'static str,
     image_sources: &'static str,

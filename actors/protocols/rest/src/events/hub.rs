@@ -26,13 +26,13 @@ use tokio::sync::mpsc;
 
 use super::CALL_LIMIT;
 
-/// Events that are kept for a tenant, and that wait for a stream. All share the same copy.
+/// The most events that are kept for a tenant, and the most that wait for one stream. All streams share one copy of each event.
 const MAX_EVENTS: usize = 1024;
 
-/// Streams of an account.
+/// The most event streams of an account.
 const MAX_OF_ACCOUNT: usize = 10;
 
-/// Streams of all tokens of a tenant that belong to no account.
+/// The most event streams of all of a tenant's tokens that belong to no account.
 const MAX_OF_TENANT: usize = 10_000;
 
 /// Events are kept for at least this time after the last stream of a tenant has ended.
@@ -47,7 +47,7 @@ type Topic = (TenantId, Option<AccountId>);
 /// What a stream wants. This only saves work: the stream checks its rights at every event.
 pub(super) struct Interest {
     pub(super) topic: Topic,
-    /// For whose limit it counts.
+    /// The tenant or account against whose limit the stream counts.
     pub(super) holder: Topic,
     pub(super) types: Vec<EventType>,
     /// The last id that the client has seen.
@@ -57,7 +57,7 @@ pub(super) struct Interest {
 /// What a stream sends. Each has an id after which a client can continue.
 #[derive(Debug, PartialEq)]
 pub(super) enum Notice {
-    /// Nothing is missed from here on.
+    /// The stream misses no events from this position on.
     Ready(Id),
     /// Events were missed.
     Reset(Id),
@@ -71,10 +71,11 @@ pub(super) struct Subscription {
 }
 
 impl Subscription {
-    /// `None` when the hub has ended. Cancel safe.
+    /// The next notice; `None` when the hub has ended. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<Notice> {
         let mut notice = self.notices.recv().await?;
-        // The client reads everything again, so it needs nothing that waits now, and can catch up.
+        // After a reset the client reads everything again, so the notices that are waiting can be dropped, and the stream catches
+        // up.
         if let Notice::Reset(position) = &mut notice {
             for _ in 0..self.notices.len() {
                 *position = match self.notices.try_recv() {
@@ -94,7 +95,8 @@ struct Subscriber {
 }
 
 impl Subscriber {
-    /// The last place in the channel is for a reset. So whatever does not fit has happened before a reset that is still unread.
+    /// Queues an event for the stream. The last slot of the channel is kept for a reset, so an event that does not fit is covered
+    /// by a reset that is still unread.
     fn offer(&self, event: &Arc<Event>) {
         if self.types.contains(&event.kind) {
             drop(self.notices.try_send(match self.notices.capacity() {
@@ -111,7 +113,7 @@ struct Audience {
     latest: VecDeque<Arc<Event>>,
     /// The position before the first of `latest`.
     start: Id,
-    /// Whether it had no streams when it was last pruned, nor since.
+    /// Whether the audience has had no streams since it was last pruned, including at that time.
     is_unused: bool,
 }
 
@@ -126,7 +128,7 @@ impl Audience {
     }
 
     fn subscribe(&mut self, interest: Interest) -> mpsc::Receiver<Notice> {
-        // With room for the first notice, all that is kept, and a reset.
+        // The channel has room for the first notice, all that is kept, and a reset.
         let (notices, receiver) = mpsc::channel(MAX_EVENTS + 2);
         let (account, end) = (
             interest.topic.1,
@@ -183,7 +185,7 @@ impl Audience {
         }
     }
 
-    /// Forgets streams that have ended. Returns whether it is still needed.
+    /// Forgets streams that have ended. Returns whether this audience is still needed.
     fn prune(&mut self) -> bool {
         self.subscribers.retain(|_, subscribers| {
             subscribers.retain(|subscriber| !subscriber.notices.is_closed());
@@ -206,9 +208,9 @@ fn accounts(event: &Event) -> BTreeSet<Option<AccountId>> {
 
 pub(super) enum Msg {
     Subscribe(Interest, Reply<Result<Subscription, Problem>>),
-    /// From its task.
+    /// A part of the change feed, from the hub's own task.
     Changes(Feed, Reply<()>),
-    /// From its timer.
+    /// From the hub's timer: forget the streams that have ended.
     Prune,
 }
 
@@ -217,11 +219,11 @@ pub(super) struct EventHub;
 pub(super) struct State {
     node: Node,
     audiences: HashMap<TenantId, Audience>,
-    /// Each further reference is a stream.
+    /// Counts the streams of each holder: every further reference to the `Arc` is one stream.
     holders: HashMap<Topic, Arc<()>>,
     /// The task that follows the store, while there are audiences.
     follower: Tasks,
-    /// Set while there are audiences.
+    /// The timer for pruning. It runs only while there are audiences.
     prune_timer: Option<Timer>,
 }
 
@@ -311,7 +313,7 @@ impl State {
         })
     }
 
-    /// A tenant gets one `queue.changed` for a group of commands.
+    /// Passes on the events of a committed group. A tenant gets one `queue.changed` for a group of commands.
     fn committed(&mut self, group: &[Committed]) {
         let mut queues = BTreeSet::new();
         for change in group.iter().flat_map(|committed| &committed.changes) {
@@ -346,7 +348,8 @@ impl State {
     }
 }
 
-/// Passes the groups to the actor one by one. After one that it may have missed, streams are reset.
+/// Passes the committed groups of the change feed to the hub one by one. After a group that the hub may have missed, streams are
+/// reset.
 async fn follow(mut changes: Changes, _wanted: Arc<()>, hub: Address<Msg>) {
     while let Some(next) = changes.next().await {
         if hub

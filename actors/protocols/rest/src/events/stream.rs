@@ -26,7 +26,7 @@ pub(super) struct EventSource {
     pub(super) end_of_credential: CredentialEnd,
     pub(super) directory: Directory,
     pub(super) clock: Clock,
-    /// Only events of this actor and those below it.
+    /// If set, the stream gets only the events of the actor with this path, and of the actors below it.
     pub(super) path: Option<String>,
 }
 
@@ -57,7 +57,8 @@ impl EventSource {
         }
     }
 
-    /// The session of an administrator has no scopes for calendars, except for its own.
+    /// The caller as the owner of the account, for an event about its own collections. An administrator's session has scopes for no
+    /// other calendars.
     fn as_owner(&self, notice: &Notice) -> Option<Caller> {
         let Notice::Event(event) = notice else { return None };
         let (EventType::CollectionChanged, EventData::Mailbox(account, _)) = (event.kind, &event.data) else {
@@ -76,7 +77,7 @@ impl EventSource {
     }
 }
 
-/// An event needs a scope by which the same could be read.
+/// Whether these scopes may see a type of event. An event needs a scope with which the same data could be read.
 pub(super) const fn may_see(scopes: Scopes, kind: EventType) -> bool {
     use EventType::*;
     match kind {

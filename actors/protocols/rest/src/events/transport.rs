@@ -20,10 +20,10 @@ use tokio_tungstenite::{
 
 use super::stream::EventSource;
 
-/// Octets of a message from the client, which is ignored, and of the buffer for it.
+/// The most bytes of a message from the client, which is ignored, and the size of the buffer for it.
 const MAX_INPUT: usize = 512;
 
-/// Octets of frames that wait for the client: more than an event with all recipients of a message has.
+/// The most bytes of frames that may wait for the client. This is more than an event with all recipients of a message has.
 const MAX_OUTPUT: usize = 1 << 20;
 
 /// How events are sent to a client.
@@ -61,7 +61,7 @@ fn pings() -> Interval {
     pings
 }
 
-/// The listener closes the connection of a client that does not read.
+/// Sends server-sent events into the response body. The listener closes the connection of a client that does not read.
 async fn send_body(body: mpsc::Sender<Bytes>, mut source: EventSource) {
     let mut pings = pings();
     while let Ok(place) = body.reserve().await {

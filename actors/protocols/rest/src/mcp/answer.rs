@@ -11,10 +11,10 @@ use rmcp::model::{CallToolResult, ContentBlock};
 use search::readable::tidy;
 use serde_json::{Map, Value};
 
-/// Bytes of the items or the text of one result, as JSON. The rest of the result fits into what is left of the 32,000 bytes
-/// that the manual states for its text and for its JSON.
+/// The most bytes of the items or the text of one result, as JSON. The rest of the result fits into what is left of the 32,000
+/// bytes that the manual states for its text and for its JSON.
 pub(super) const MAX_CONTENT_BYTES: usize = 24_000;
-/// Bytes of a name, a subject or another single line, as JSON.
+/// The most bytes of a name, a subject or another single line, as JSON.
 const MAX_LINE_BYTES: usize = 300;
 
 const UNTRUSTED: &str = "untrusted";
@@ -40,7 +40,7 @@ pub(super) fn line(text: &str) -> String {
     text
 }
 
-/// The longest beginning of a text that has at most so many bytes as JSON.
+/// The longest beginning of a text that has at most `limit` bytes as JSON.
 pub(super) fn beginning(text: &str, limit: usize) -> &str {
     let mut bytes = 0;
     let end = text.find(|character: char| {
@@ -83,7 +83,7 @@ pub(super) fn success(mut content: Value) -> CallToolResult {
     result
 }
 
-/// Says what is wrong, and what the model can try.
+/// The result of a failed tool. It says what is wrong, and what the model can try.
 pub(super) fn failure(problem: &Problem) -> CallToolResult {
     let details = problem_details(problem);
     // The details hide internal errors, and log them.
@@ -113,7 +113,7 @@ pub(super) fn failure(problem: &Problem) -> CallToolResult {
     CallToolResult::error(vec![ContentBlock::text(text.trim_end())])
 }
 
-/// A null tells a model nothing, and costs tokens.
+/// Removes all nulls. A null tells a model nothing, and costs tokens.
 fn remove_nulls(value: &mut Value) {
     match value {
         Value::Object(members) => {

@@ -21,7 +21,7 @@ pub(super) struct Assistant {
     pub(super) tenant: TenantId,
     pub(super) account: AccountId,
     pub(super) address: EmailAddress,
-    /// The name of its token.
+    /// The name of the assistant's token.
     pub(super) name: String,
     /// The beginning of links into the app, such as `https://mail.example.org`.
     pub(super) app_origin: String,

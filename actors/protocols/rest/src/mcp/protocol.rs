@@ -55,7 +55,7 @@ pub(super) async fn respond(
     mut head: Parts,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    // `rmcp` demands that a client names both types, although every answer here is JSON.
+    // `rmcp` demands that a client accepts both JSON and event streams, although every answer here is JSON.
     if accepts_json(&head) {
         head.headers.insert(
             ACCEPT,
@@ -89,7 +89,8 @@ pub(super) async fn respond(
     Ok(response.map(|body| body.map_err(|never| match never {}).boxed_unsync()))
 }
 
-/// No sessions and no streams. The library's check of Host knows only loopback; the endpoint has checked Origin itself.
+/// Configures `rmcp` without sessions and streams. Its check of Host is off, because it knows only loopback; the endpoint has
+/// checked Origin itself.
 fn transport_settings() -> StreamableHttpServerConfig {
     StreamableHttpServerConfig::default()
         .with_legacy_session_mode(false)
@@ -98,7 +99,8 @@ fn transport_settings() -> StreamableHttpServerConfig {
         .disable_allowed_hosts()
 }
 
-/// A failure of a tool is a result, which the model sees and can act on. Only the end of the token is for the client.
+/// A failure of a tool is a result, which the model sees and can act on. Only an expired or revoked token is reported to the client
+/// as an error.
 async fn result_of(
     tool: &ToolRow,
     assistant: &Assistant,
@@ -122,7 +124,7 @@ fn accepts_json(head: &Parts) -> bool {
         || words.any(|word| matches!(word, "application/json" | "application/*" | "*/*"))
 }
 
-/// RFC 6750 §3.1
+/// The response for a token that lacks a tool's scope. RFC 6750 §3.1
 fn insufficient_scope(tool: &str, scope: McpScope) -> Response {
     let scope = scope.word();
     let reason =

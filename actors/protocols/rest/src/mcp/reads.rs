@@ -13,9 +13,9 @@ use store::{
 
 use super::assistant::Assistant;
 
-/// From the last entry of a record.
+/// How long a record of reads is kept after its last entry.
 const RETENTION: Duration = Duration::from_hours(90 * 24);
-/// Other nodes may write the same record at the same time.
+/// The most attempts to write a record, which other nodes may write at the same time.
 const ATTEMPTS: usize = 8;
 
 /// Adds the items that today's record does not have yet.

@@ -43,9 +43,9 @@ trait Tool: DeserializeOwned + JsonSchema + Send + 'static {
 }
 
 struct ToolAnswer {
-    /// An object. Texts of senders belong under the key `untrusted`.
+    /// The result as a JSON object. Texts of senders belong under the key `untrusted`.
     content: Value,
-    /// What the content reveals.
+    /// The items that the content reveals, for the record of reads.
     reads: Vec<ReadItem>,
 }
 
@@ -54,7 +54,7 @@ struct ToolAnswer {
 enum Effect {
     Reads,
     Adds,
-    /// A second call changes nothing more.
+    /// The tool changes something, and is idempotent: a second call changes nothing more.
     Changes,
 }
 
@@ -97,7 +97,7 @@ impl ToolRow {
         assistant: &Assistant,
         mut arguments: JsonObject,
     ) -> Result<Value, Problem> {
-        // Some models fill in every argument.
+        // Drop nulls and empty strings, because some models fill in every argument.
         arguments.retain(|_, value| !value.is_null() && *value != "");
         arguments.values_mut().for_each(drop_zero_fraction);
         self.check_types(&arguments)?;
@@ -107,7 +107,7 @@ impl ToolRow {
         Ok(answer.content)
     }
 
-    /// The errors of serde do not name the argument that has a wrong type.
+    /// Checks the types of the arguments first, because the errors of serde do not name the argument that has a wrong type.
     fn check_types(&self, arguments: &JsonObject) -> Result<(), Problem> {
         let properties = properties(&(self.schema)());
         for (name, value) in arguments {
@@ -147,7 +147,8 @@ impl ToolRow {
     }
 }
 
-/// In JSON Schema 1.0 is an integer, and the interfaces of some models write all numbers so.
+/// Turns a number such as `1.0` into `1`. JSON Schema counts `1.0` as an integer, and the interfaces of some models write all
+/// numbers that way.
 fn drop_zero_fraction(value: &mut Value) {
     if value.is_f64()
         && let Some(whole) = value

@@ -9,13 +9,13 @@ use message::AccountId;
 use crate::{error::Result, session::DavSession};
 
 const MAILTO: &str = "mailto:";
-/// Comparisons of a term with an account after which a search gives up. The index cannot narrow every search.
+/// The number of comparisons of a term with an account after which a search gives up. The index cannot narrow every search.
 const MAX_COMPARISONS: usize = 200_000;
 
 #[derive(Default)]
 pub(super) struct Matches {
     pub(super) accounts: BTreeSet<AccountId>,
-    /// Whether there may be more.
+    /// Whether there may be more matches than were returned.
     pub(super) is_truncated: bool,
 }
 
@@ -41,7 +41,7 @@ impl Property {
     }
 }
 
-/// One of the properties must contain the text, which is in lower case.
+/// A search term: one of its properties must contain its text, which is in lower case.
 struct Term {
     properties: BTreeSet<Property>,
     text: String,
@@ -60,7 +60,7 @@ impl Term {
 pub(super) struct PrincipalSearch {
     terms: Vec<Term>,
     any_of: bool,
-    /// Empty unless a term is about the type.
+    /// The accounts that are rooms or resources. It is filled only if a term is about the type of a principal.
     rooms: BTreeMap<AccountId, BookableKind>,
 }
 

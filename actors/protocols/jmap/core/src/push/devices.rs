@@ -19,11 +19,11 @@ pub struct PushDevice {
 }
 
 impl PushDevice {
-    /// Those of an account that have asked for a type by its name. Subscriptions of restricted credentials are left out:
-    /// the messages may be about any mail or event, and a program that takes a reminder would suppress its fallback mail.
+    /// The devices of an account that have asked for a type by its name. Subscriptions of restricted credentials are left out: the
+    /// messages may be about any mail or event, and a program that takes a reminder would suppress its fallback mail.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// Fails if the push subscriptions cannot be read.
     pub async fn all(admin: &AdminContext, account: AccountId, wanted: &str) -> Result<Vec<Self>> {
         if !admin.config().web.jmap {
             return Ok(Vec::new());
@@ -42,7 +42,7 @@ impl PushDevice {
             .collect())
     }
 
-    /// It stays the same when the client renews the subscription.
+    /// The device's own id (`deviceClientId`), which stays the same when the client renews the subscription.
     #[must_use]
     pub fn id(&self) -> &str {
         &self.subscription.device_client_id
@@ -69,7 +69,8 @@ impl PushDevice {
         if outcome == PushOutcome::Refused {
             let mut subscriptions = UserSubscriptions::read(&self.call).await?;
             subscriptions.all.retain(|other| other.id != self.subscription.id);
-            // Saving fails if a client has changed its subscriptions meanwhile. Then the next push removes this one.
+            // Saving fails if a client has changed its subscriptions meanwhile. Then the next push removes the refused
+            // subscription.
             drop(subscriptions.save(&self.call).await);
         }
         Ok(outcome)

@@ -22,13 +22,13 @@ use tokio::{
 use super::states::{StateWatch, is_bounded, state_change};
 use crate::{call::JmapCall, error::Result, service::MAX_STREAMS};
 
-/// The longest interval of pings, in seconds.
+/// The longest interval between pings that a client may ask for, in seconds.
 const MAX_PING: u64 = 3600;
 
 struct StateStream {
     watch: StateWatch,
     types: Option<Vec<String>>,
-    /// What has not been sent yet.
+    /// The stream's first event, until it has been sent.
     first: Option<String>,
     closes_after_state: bool,
     has_sent_state: bool,
@@ -77,7 +77,7 @@ pub(crate) async fn respond(call: &JmapCall, request: Request) -> Result<Respons
         end_of_login: call.end_of_login()?,
     });
     call.audit("events", Scope::MailRead).await?;
-    // A client that waits for one change would never have to wait if it were told the present states.
+    // A client that waits for one change is not sent the present states, or its request would end at once.
     match stream.closes_after_state && last_id.is_none() {
         true => drop(stream.watch.changes().await?),
         false => stream.first = stream.state_event().await?,

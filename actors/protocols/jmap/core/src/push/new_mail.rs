@@ -1,7 +1,7 @@
 //! Pushes `NewMail`, but only for mail that deserves a notification.
 //!
-//! `EmailDelivery` also changes for junk, drafts and newsletters. Firefox and Safari end a subscription after some pushes that show
-//! nothing, which a few days without a visit are enough for. `NewMail` says nothing about the mail, so an idle session gets it too.
+//! `EmailDelivery` also changes for junk, drafts and newsletters. Firefox and Safari end a subscription after a few pushes that
+//! show no notification, which can happen within days. `NewMail` says nothing about the mail, so an idle session gets it too.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -86,7 +86,8 @@ impl NewMailWatch {
         self.missed.clear();
         self.failures += 1;
         for (device, outcome) in devices.iter().zip(answers) {
-            // A refused subscription is gone. A repetition would reach the newer subscription of the same device.
+            // Only temporary failures are retried. A refused subscription is gone, and a retry would reach the newer subscription
+            // of the same device.
             if outcome? == PushOutcome::Failed && self.failures < MAX_FAILURES {
                 self.missed.insert(device.id().to_owned());
             }

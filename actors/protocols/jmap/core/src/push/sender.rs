@@ -35,13 +35,13 @@ use crate::{call::JmapCall, error::Result, service::JmapContext};
 
 /// Changes within this time after a message are announced together by the next.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The same after a failure, which may be the rate limit of the push service. RFC 8620 §7.2
+/// The pause after a failure, which may be the rate limit of the push service. RFC 8620 §7.2
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(15);
 
 /// The actor takes no messages.
 pub enum Msg {}
 
-/// The actor.
+/// The actor that sends JMAP push messages to subscriptions.
 pub struct SubscriptionSender;
 
 impl Actor for SubscriptionSender {
@@ -87,7 +87,8 @@ async fn follow(context: &JmapContext, admin: &AdminContext) -> Result<()> {
     let mut changed = admin.try_read(all_records).await?;
     loop {
         for record in changed.drain(..) {
-            // The feed has a gap when the shard of this tenant returns.
+            // Skip a tenant whose shard is down. When the shard returns, the feed reports a gap, and the subscriptions are read
+            // again.
             if !admin.store.is_available(record.0) {
                 continue;
             }
@@ -147,7 +148,7 @@ fn all_records(store: &Store) -> Result<Vec<(TenantId, String)>> {
     Ok(all)
 }
 
-/// Runs until it is aborted.
+/// Pushes the changes of one account, until the task is aborted.
 async fn notify(
     context: JmapContext,
     admin: AdminContext,
@@ -204,13 +205,14 @@ async fn woken(watch: &StateWatch, pause_end: Instant, limit: Option<Duration>) 
     }
 }
 
-/// Returns how long to wait before the next message. Subscriptions that have ended are removed.
+/// Pushes changes to all subscriptions. Returns how long to wait before the next message. Subscriptions that have ended are
+/// removed.
 async fn send_all(
     call: &JmapCall,
     changes: &[TypeState],
     restricted: &mut RestrictedWatches,
 ) -> Result<Duration> {
-    // A log-in that the directory does not know yet would count as ended.
+    // Catch up first: a login that the directory does not know yet would count as ended.
     call.client.directory.catch_up().await?;
     call.directory().require_loaded(call.tenant)?;
     let mut subscriptions = UserSubscriptions::read(call).await?;
@@ -230,7 +232,7 @@ async fn send_all(
     subscriptions
         .all
         .retain(|_| of_each.next() != Some(&PushOutcome::Refused));
-    // If the client has changed them meanwhile, they are removed after the next message.
+    // Saving fails if the client has changed its subscriptions meanwhile. The ended ones are then removed after the next message.
     drop(subscriptions.save(call).await);
     Ok(match outcomes.contains(&PushOutcome::Failed) {
         true => PAUSE_AFTER_FAILURE,
@@ -238,7 +240,7 @@ async fn send_all(
     })
 }
 
-/// Sends a message for each account, because one may have only 4 KiB.
+/// Sends a separate message for each account, because a push message may have only 4 KiB.
 async fn send_changes(
     call: &JmapCall,
     subscription: &JmapSubscription,
@@ -258,7 +260,8 @@ async fn send_changes(
     Ok(PushOutcome::Accepted)
 }
 
-/// A client notifies its user when `EmailDelivery` changes. Other changes can wait until the device wakes. RFC 8621 §1.5
+/// Chooses the urgency of a push. A client notifies its user when `EmailDelivery` changes. Other changes can wait until the device
+/// wakes. RFC 8621 §1.5
 fn delivery_of(changes: &[TypeState], subscription: &JmapSubscription) -> Delivery<'static> {
     const MAIL_HAS_COME: &str = "EmailDelivery";
 

@@ -20,9 +20,9 @@ use crate::{
 
 /// The shortest time between two reads of the states.
 const PAUSE: Duration = Duration::from_millis(50);
-/// States in a push state, which is sent in a header field. Others are reported again after a reconnection.
+/// The most states in a `pushState`, which must fit into a header field. Further states are reported again after a reconnection.
 const MAX_IN_PUSH_STATE: usize = 128;
-/// Types that a client may name, and the length of each.
+/// The most types that a client may name, and also the longest name of a type.
 const MAX_TYPES: usize = 64;
 
 /// The state of a type in an account.
@@ -72,13 +72,13 @@ impl StateWatch {
         self.signal.0.notified().await;
     }
 
-    /// The states that are not those of the last call.
+    /// The states that have changed since the last call.
     pub(super) async fn changes(&mut self) -> Result<Vec<TypeState>> {
         let (accounts, mut states) = self.call.read(read_states).await?;
         if accounts != self.accounts {
             self.watch.set(accounts.iter().copied().map(Id::from).collect());
             self.accounts = accounts;
-            // The new ones may have changed since they were read.
+            // Read again soon: the newly watched accounts may have changed before the watch on them began.
             self.signal.0.notify_one();
         }
         let mut known = std::mem::replace(&mut self.known, states.iter().map(digest).collect());

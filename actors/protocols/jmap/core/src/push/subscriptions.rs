@@ -25,7 +25,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::states::is_bounded;
 use crate::{call::JmapCall, error::Result, login};
 
-/// Subscriptions of an account. Beyond that, the oldest is replaced.
+/// The most push subscriptions of an account. Beyond that, the oldest is replaced.
 const MAX_SUBSCRIPTIONS: usize = 16;
 const MAX_DEVICE_ID: usize = 255;
 /// How long a new subscription counts for the limit of verifications.
@@ -48,7 +48,7 @@ impl UserSubscriptions {
             .read_saved(JMAP_SUBSCRIPTIONS, call.tenant, &name)
             .await?;
         let (mut all, directory) = (stored.clone().unwrap_or_default().0, call.directory());
-        // The next save deletes those that are left out here.
+        // The next save deletes the subscriptions that are left out here.
         let now = call.admin().clock.earliest();
         all.retain(|it| {
             it.expires > now
@@ -57,7 +57,7 @@ impl UserSubscriptions {
         Ok(Self { stored, all })
     }
 
-    /// Fails if they were changed since they were read.
+    /// Saves the subscriptions. Fails if somebody else has changed them since they were read.
     pub(super) async fn save(self, call: &JmapCall) -> Result<()> {
         let (name, new) = (
             call.user.to_string(),
@@ -87,7 +87,7 @@ impl UserSubscriptions {
         Ok(())
     }
 
-    /// A client sees only those that were made with its own log-in.
+    /// The position of the subscription with this id. A client sees only the subscriptions that were made with its own login.
     fn position(&self, call: &JmapCall, id: &str) -> jmap::Result<usize> {
         let is_wanted = |it: &JmapSubscription| it.login == call.client.login.id && id_of(it) == id;
         self.all.iter().position(is_wanted).ok_or(JmapError::not_found())
@@ -98,7 +98,7 @@ pub(super) fn is_logged_in(call: &JmapCall, subscription: &JmapSubscription) -> 
     login::is_valid(&call.directory(), call.user, &subscription.login, call.now())
 }
 
-/// Whether a subscription must not get what the owner of the account sees. That includes one whose login has ended.
+/// Whether a subscription must not get what the owner of the account sees. That includes a subscription whose login has ended.
 pub(super) fn is_restricted(call: &JmapCall, subscription: &JmapSubscription) -> bool {
     !login::access_with_id(&call.directory(), call.user, &subscription.login).is_unrestricted()
 }
@@ -129,7 +129,7 @@ pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Val
 }
 
 pub(crate) async fn set(call: JmapCall, args: MethodArguments) -> Result<Value> {
-    // The sender may remove a subscription at the same time.
+    // Retry on conflicts, because the push sender may remove a subscription at the same time.
     let args = || MethodArguments::new(args.members.clone(), call.created_ids());
     crate::retry_stale(|| try_set(call.clone(), args())).await
 }
@@ -192,7 +192,7 @@ fn without_states(mut response: Value) -> Value {
 fn create(call: &JmapCall, mut object: JsonObject) -> jmap::Result<JmapSubscription> {
     let (object, invalid) = (&mut object, JmapError::invalid_property);
     let device = take_property::<String>(object, "deviceClientId")?.filter(|id| id.len() <= MAX_DEVICE_ID);
-    // Also in an allowed network. RFC 8620 §7.2
+    // The URL must use HTTPS, even in an allowed network. RFC 8620 §7.2
     let url = take_property::<String>(object, "url")?.filter(|url| url.starts_with("https://"));
     let url = url.filter(|url| is_allowed(url, call.config()));
     let keys = take_property::<Value>(object, "keys")?.map(|keys| {
@@ -250,8 +250,8 @@ fn update(
     Ok(changed)
 }
 
-/// The subscription of a browser lasts as long as its session can without being used. Only a push wakes a browser whose app is
-/// closed, so through a quiet week it cannot renew anything.
+/// The longest lifetime of a subscription. For a browser it is the idle timeout of its session. Only a push wakes a browser whose
+/// app is closed, so through a quiet week it cannot renew anything.
 fn max_lifetime(call: &JmapCall) -> Duration {
     let directory = call.directory();
     let session = directory.access.credentials.get(&call.client.login.id);
@@ -277,19 +277,19 @@ fn take_types(object: &mut JsonObject) -> jmap::Result<Option<Vec<String>>> {
         .ok_or_else(|| JmapError::invalid_property("types", "too long"))
 }
 
-/// If it is lost, the client creates another subscription.
+/// Pushes the verification code of a new subscription. If the push is lost, the client creates another subscription.
 async fn send_verification(call: JmapCall, subscription: JmapSubscription, _permit: OwnedSemaphorePermit) {
     let verification = json!({
         "@type": "PushVerification",
         "pushSubscriptionId": id_of(&subscription),
         "verificationCode": subscription.verification_code,
     });
-    // Nothing else is pushed until the client has answered.
+    // High urgency, because nothing else is pushed until the client has answered.
     let delivery = Delivery::new(Urgency::High);
     if let Err(why) = send(&call, &subscription, &verification, delivery).await {
         tracing::warn!(target: "angarium::web", %why, "cannot verify a push subscription");
     }
-    // The call holds a reference to the store, which would delay a shutdown.
+    // Drop the call before sleeping: it holds a reference to the store, which would delay a shutdown.
     drop(call);
     tokio::time::sleep(VERIFICATION_PERIOD).await;
 }

@@ -43,7 +43,8 @@ use super::{
 };
 use crate::{api, call::JmapCall, error::Result};
 
-/// The buffers grow to the largest message that is read and the largest frame that is written, and keep that size.
+/// The initial size of the read buffer, in bytes. The buffers grow to the largest message that is read and the largest frame that
+/// is written, and keep that size.
 const READ_BUFFER: usize = 256;
 const MAX_FRAME: usize = 16 << 10;
 

@@ -15,7 +15,7 @@ use crate::{
     view::{digest, user_of},
 };
 
-/// The conditions that one query may test, in all accounts together.
+/// The most conditions that one query may test, over all accounts together.
 const MAX_COMPARISONS: usize = 1_000_000;
 
 pub(super) struct Principal {
@@ -116,7 +116,7 @@ impl Principals {
         })
     }
 
-    /// Blocks.
+    /// Answers `Principal/query`. Blocks.
     pub(super) fn query(&self, query: &QueryCall) -> Result<Value> {
         let filter = parse_filter(&query.filter)?;
         for comparator in &query.sort {
@@ -141,7 +141,7 @@ impl Principals {
         )?)
     }
 
-    /// Blocks.
+    /// Answers `Principal/queryChanges`. Blocks.
     pub(super) fn query_changes(&self, query: &QueryChangesCall) -> Result<Value> {
         let filter = parse_filter(&query.filter)?;
         let total = if query.calculate_total {

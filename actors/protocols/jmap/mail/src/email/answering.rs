@@ -1,4 +1,4 @@
-//! What the answer to an email needs to know of its delivery.
+//! What a reply to an email needs to know about that email's delivery.
 
 use jmap_server::{JmapCall, Result};
 use mail_api::IndexedEmail;
@@ -17,13 +17,14 @@ pub struct AnsweredCopy {
     pub mailbox: MailboxKey,
     /// The UID in that mailbox.
     pub uid: Uid,
-    /// The fields of the delivery, or else the beginning of the text.
+    /// The header fields that the delivery has added, or else the beginning of the message.
     header: Vec<u8>,
     is_draft: bool,
 }
 
 impl AnsweredCopy {
-    /// One email stands for all deliveries of a message. If one of them was to a mask, that one is answered. Blocks.
+    /// Finds the copy that a reply refers to. One email stands for all deliveries of a message; a delivery to a masked address is
+    /// preferred. Blocks.
     ///
     /// # Errors
     /// Fails if the store cannot be read, or the email has just been moved.

@@ -13,14 +13,14 @@ static OF_SYSTEM: LazyLock<Authorities> = LazyLock::new(|| {
     authorities
 });
 
-/// Those of the system and of `web.smime_ca_file`. Blocks.
+/// The certificate authorities of the system and of `web.smime_ca_file`. Blocks.
 pub(super) fn trusted(call: &JmapCall) -> Authorities {
     let mut authorities = OF_SYSTEM.clone();
     let Some(path) = &call.config().web.smime_ca_file else {
         return authorities;
     };
 
-    // The message must open anyway. Its signature is then shown as not trusted.
+    // If the CA file is unusable, the message must open anyway. Its signature is then shown as not trusted.
     match fs::read(path).map(|file| authorities.add_file(&file)) {
         Ok(true) => {}
         Ok(false) => tracing::error!(target: "angarium::web", "web.smime_ca_file has no certificate"),

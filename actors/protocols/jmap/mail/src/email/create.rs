@@ -35,10 +35,10 @@ use super::{
 };
 use crate::account;
 
-/// Octets of messages that are written before they are committed, and with that counted for the quota.
+/// The most bytes of messages that are written before a commit. Only committed messages count for the quota.
 const MAX_UNCOMMITTED: u64 = 8 << 20;
 
-/// What the objects of a call describe.
+/// The source from which the Emails of a call are created.
 #[derive(Clone)]
 pub(super) enum EmailOrigin {
     Draft,
@@ -148,14 +148,14 @@ async fn commit(call: &JmapCall, creation_id: &str, email: Result<WrittenEmail>)
         return Ok(email.created);
     };
 
-    // The same request may have won on another node.
+    // The same request may have been committed first on another node.
     match call.memo(creation_id).await? {
         Some(memo) => created_before(call, &memo).await?.ok_or(why),
         None => Err(why),
     }
 }
 
-/// Like [`write()`], but the repetition of a request that sends mail gets the Email of the first one, and no commands.
+/// Like [`write()`], but a retry of a request that sends mail gets the Email of the first attempt, and no commands.
 async fn write_once(
     call: &JmapCall,
     origin: &EmailOrigin,
@@ -226,7 +226,7 @@ async fn write(call: &JmapCall, origin: &EmailOrigin, object: JsonObject) -> Res
     }
     let mut message = upload.finish(plan.filing.flags, plan.received);
     let (&first, others) = plan.mailboxes.split_first().ok_or(JmapError::new("serverFail"))?;
-    // The search covers mailboxes that others may not read.
+    // The search for the thread covers mailboxes that others may not read.
     if crate::reads_whole_account(call) {
         mailbox::thread::join(call.admin(), first, &mut message).await;
     }
@@ -319,7 +319,8 @@ fn plan(
     })
 }
 
-/// In a binary part, CR and LF are content and must not be repaired. Blocks.
+/// Chooses how the line ends of an imported message are repaired. In a binary part, CR and LF are content and must not be repaired.
+/// Blocks.
 fn import_encoder(beginning: &[u8], mut rest: OpenBlob) -> Result<BlobEncoder> {
     let mut scanner = StructureScanner::new();
     scanner.feed(beginning);
@@ -367,7 +368,7 @@ fn max_size(call: &JmapCall) -> u64 {
     call.config().imap.max_message_size.as_bytes()
 }
 
-/// Blobs are opened one at a time, because each holds a chunk.
+/// Reads the pieces of a draft. Blobs are opened one at a time, because each holds a chunk.
 enum PieceReader {
     Unread(DraftPiece),
     Open(Box<OpenBlob>, BlobEncoder),
@@ -375,7 +376,7 @@ enum PieceReader {
 }
 
 impl PieceReader {
-    /// The next octets of the message. Blocks.
+    /// The next bytes of the message. Blocks.
     fn next(self, owner: &JmapCall, store: &Store) -> Result<(Vec<u8>, Self)> {
         match self {
             Self::Unread(DraftPiece::Blob(id, encoder)) => {

@@ -14,7 +14,7 @@ use message::{
 use crate::MAX_MAILBOXES_PER_EMAIL;
 
 pub(super) struct EmailFiling {
-    /// At least one.
+    /// The Email's mailboxes. There is at least one.
     pub(super) mailboxes: Vec<MailboxId>,
     pub(super) flags: Flags,
 }

@@ -33,19 +33,19 @@ const METADATA: [&str; 7] = [
     "size",
     "receivedAt",
 ];
-/// Blobs in one `Email/parse`. Each is read as a whole.
+/// The most blobs in one `Email/parse`. Each is read as a whole.
 const MAX_PARSED: usize = 100;
 /// The capability that has the argument `cleanHtml`.
 const WEBMAIL: &str = "urn:angarium:jmap:webmail";
 
-/// A property of that capability: how the delivery has proven the author.
+/// A property of the webmail's capability: how the delivery has proven the author.
 const AUTHOR_PROOF: &str = "authorProof";
 /// A property of the webmail's capability: whether the delivery has checked the sender.
 /// The header of an imported message has the checks of another server.
 const IS_SENDER_CHECKED: &str = "isSenderChecked";
-/// Another: what its S/MIME signature proves.
+/// A property of the webmail's capability: what the email's S/MIME signature proves.
 const SMIME_SIGNATURE: &str = "smimeSignature";
-/// Another: the address from which the user answers the email.
+/// A property of the webmail's capability: the address from which the user answers the email.
 const ANSWER_FROM: &str = "answerFrom";
 
 pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
@@ -61,7 +61,7 @@ pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Val
         get.or_all(|| emails.ids().map(|id| emails.jmap_id(id)));
         get.respond(&emails.mailboxes.state().to_string(), |id| {
             match show(&call, account, emails, id, &request, &get) {
-                // A message that was moved just now must not be reported as missing.
+                // Retry with a fresh index: a message that was moved just now must not be reported as missing.
                 Err(_) => show(&call, account, &account.emails()?, id, &request, &get),
                 shown => shown,
             }
@@ -135,7 +135,7 @@ fn is_property(call: &JmapCall, name: &str) -> bool {
 fn request(call: &JmapCall, args: &mut MethodArguments, properties: &[String]) -> Result<EmailRequest> {
     let mut request = EmailRequest::parse(args, properties)?;
     if args.flag("cleanHtml")? {
-        // Ignoring the argument would give hostile HTML to a client that trusts it.
+        // Ignoring `cleanHtml` would give hostile HTML to a client that trusts it.
         if !call.uses(WEBMAIL) {
             return Err(
                 JmapError::invalid_arguments(format!("cleanHtml needs the capability {WEBMAIL}")).into(),

@@ -33,9 +33,9 @@ enum Action {
 
 /// The end of one attempt at a change.
 enum Attempted {
-    /// It was committed, or refused for good.
+    /// The change was committed, or refused permanently.
     Finished(jmap::Result<()>),
-    /// Its message was moved after it was read, so the change must be planned again.
+    /// The Email's message was moved after it was read, so the change must be planned again.
     Stale,
 }
 
@@ -134,7 +134,7 @@ async fn attempt(call: &JmapCall, changes: Vec<EmailChange>) -> Result<Vec<Attem
         }
         Ok(())
     };
-    // All at once, so that the store can sync them together.
+    // Commit all changes at once, so that the store can sync them together.
     let outcomes = join_all(plans.into_iter().map(&commit)).await;
     Ok(outcomes.into_iter().map(Attempted::from).collect())
 }
@@ -157,8 +157,9 @@ async fn record_planned_deletions(
     Ok(())
 }
 
-/// With `ifInState`, each commit waits for the one before, and a delivery between two would fail the rest. So this tries them as
-/// one batch, and returns whether that is committed. If one is rejected, or the batch is too large, each needs its own.
+/// Tries to commit all changes as one batch, and returns whether that has succeeded. With `ifInState`, separate commits wait for
+/// each other, and a delivery between two of them would fail the rest. If a change is rejected, or the batch is too large, each
+/// change needs its own commit.
 async fn commit_together(
     call: &JmapCall,
     plans: &[jmap::Result<(IndexedEmail, Vec<Command>)>],

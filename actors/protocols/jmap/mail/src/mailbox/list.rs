@@ -24,14 +24,14 @@ pub(super) const SORT_ORDER: &str = "/private/vendor/angarium/sort-order";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct MailboxObject {
     pub(super) id: MailboxId,
-    /// Like IMAP, it includes the levels above it that do not exist or that the user cannot see.
+    /// The mailbox's name. As in IMAP, it includes parent levels that do not exist or that the user cannot see.
     pub(super) name: String,
     pub(super) parent: Option<MailboxId>,
     pub(super) role: Option<String>,
     pub(super) sort_order: u32,
     pub(super) is_subscribed: bool,
     pub(super) rights: Rights,
-    /// Empty unless the user may change them.
+    /// The accounts with which the mailbox is shared, and their rights. Empty unless the user may change the sharing.
     pub(super) grantees: Vec<(AccountId, Rights)>,
 }
 
@@ -77,7 +77,7 @@ impl MailboxObject {
                 found.rights
             },
             grantees: if found.rights.has(Rights::ADMINISTER) {
-                // JMAP has no principal for anyone, and leaves that entry alone.
+                // JMAP has no principal for the ACL entry `anyone`, so that entry is neither shown nor changed.
                 let mut acl = mailbox::acl(snapshot, found.key)?;
                 acl.retain(|(grantee, _)| *grantee != store::record::people::ANYONE);
                 acl
@@ -110,7 +110,7 @@ impl MailboxObject {
 /// All mailboxes that a user sees of an account.
 #[derive(Clone)]
 pub(crate) struct MailboxList {
-    /// By id.
+    /// The mailboxes, sorted by id.
     pub(super) objects: Vec<MailboxObject>,
     /// The hash of `objects`.
     pub(super) hash: String,
@@ -188,7 +188,7 @@ fn role(found: &UserMailbox, mailboxes: &UserMailboxes) -> Option<String> {
     (mailboxes.with_role(special_use)?.key == found.key).then(|| role_name(special_use))
 }
 
-/// RFC 8621 §2
+/// The JMAP role for a special use: the name of the IMAP attribute in lower case. RFC 8621 §2
 pub(super) fn role_name(special_use: SpecialUse) -> String {
     special_use
         .attribute()
@@ -196,7 +196,7 @@ pub(super) fn role_name(special_use: SpecialUse) -> String {
         .to_ascii_lowercase()
 }
 
-/// The name of a mailbox in the user's subscriptions, which is that in IMAP.
+/// The name of a mailbox in the user's subscriptions, which is its name in IMAP.
 pub(super) fn subscribed_name(call: &JmapCall, path: &MailboxName) -> Option<MailboxName> {
     if call.is_own() {
         return Some(path.clone());

@@ -55,7 +55,7 @@ fn current(call: &JmapCall) -> Result<(EmailAccount, MailboxList)> {
 
 enum MailboxTest {
     Parent(Option<String>),
-    /// Case-folded.
+    /// A text that the mailbox's name must contain, case-folded.
     Name(String),
     Role(Option<String>),
     HasRole(bool),

@@ -79,7 +79,8 @@ pub(super) fn share(
         .collect())
 }
 
-/// Only what differs is changed, since IMAP has finer rights. Any right makes the mailbox visible, and none hides it.
+/// Applies JMAP rights to IMAP rights. Only rights that differ are changed, since IMAP has finer rights. Any right makes the
+/// mailbox visible, and none hides it.
 fn changed(old: Rights, wanted: &JsonObject) -> Result<Rights> {
     let is_right = |name: &str| RIGHTS.iter().any(|(known, _)| *known == name);
     if let Some((name, _)) = wanted

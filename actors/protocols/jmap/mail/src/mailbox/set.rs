@@ -31,7 +31,7 @@ use super::{
 };
 use crate::account;
 
-/// Changes of subscriptions in one batch. Each writes the whole list, while all other commands wait.
+/// The most changes of subscriptions in one batch. Each writes the whole list, while all other commands wait.
 const MAX_SUBSCRIBED: usize = 16;
 
 pub(crate) async fn set(call: JmapCall, mut args: MethodArguments) -> Result<Value> {
@@ -45,7 +45,7 @@ pub(crate) async fn set(call: JmapCall, mut args: MethodArguments) -> Result<Val
         set.updated(&id, tree.update(&id, patch).await.map_err(explain));
     }
     let mut destroyed = set.destroys();
-    // Children first.
+    // Destroy children before their parents, by sorting the longest names first.
     destroyed.sort_by_key(|id| Reverse(tree.find(id).ok().map(|(it, _)| it.mailbox.name.as_str().len())));
     for id in destroyed {
         set.destroyed(&id, tree.destroy(&id, removes_emails).await.map_err(explain));
@@ -80,7 +80,7 @@ impl MailboxTree {
             },
             parent: parent.map(|it| it.key.mailbox),
         })];
-        // It inherits the rights to its parent.
+        // A new mailbox inherits the rights of its parent.
         let inherited = parent.and_then(|it| self.list.get(it.key.mailbox));
         let new = MailboxObject {
             id,
@@ -104,7 +104,7 @@ impl MailboxTree {
     async fn update(&mut self, id: &str, patch: PatchObject) -> Result<Value> {
         let (found, old) = self.find(id)?;
         let mut object = self.patched(old, patch).await?;
-        // What the client expects afterwards.
+        // The properties that the client expects the new mailbox to have.
         let mut expected = JsonObject::from_iter(super::COUNTS.map(|name| (name.to_owned(), 0.into())));
         expected.extend(["parentId", "role", "shareWith"].map(|name| (name.to_owned(), Value::Null)));
         expected.extend([
@@ -129,7 +129,7 @@ impl MailboxTree {
         self.commit(id, commands).await?;
         self.commit_all(later.chunks(MAX_SUBSCRIBED).map(<[Command]>::to_vec).collect())
             .await?;
-        // The user may have given up all rights.
+        // The mailbox may no longer be readable, if the user has given up all rights to it.
         let changed = self.differences(id, &expected).ok();
         Ok(changed.filter(|it| *it != json!({})).unwrap_or_default())
     }
@@ -206,7 +206,7 @@ impl MailboxTree {
         self.commit(id, commands).await
     }
 
-    /// The properties of a mailbox without messages that the client has not given like this.
+    /// The properties of a new, empty mailbox whose values differ from those that the client has given.
     fn differences(&self, id: MailboxId, given: &JsonObject) -> Result<Value> {
         let mut object = self.find(&id.object_id())?.1.to_json(EmailCounts::default());
         if let Value::Object(members) = &mut object {
@@ -330,7 +330,7 @@ impl MailboxTree {
                     .transpose()?,
             }));
         }
-        // A new name may have been subscribed to before.
+        // A subscription to the mailbox's new name may be left over from before, so it is set explicitly.
         if is_subscribed != old.is_subscribed || self.names.iter().all(|(name, _)| name != path) {
             commands.extend(self.subscribe(path, is_subscribed));
         }

@@ -29,7 +29,7 @@ pub(super) struct MailboxTree {
     pub(super) names: Vec<(MailboxName, MailboxId)>,
     pub(super) list_modseq: ModSeq,
     pub(super) subscriptions: BTreeSet<MailboxName>,
-    /// That of the account. The next change of its list gets the following one.
+    /// The account's MODSEQ. The next change of its mailbox list gets the following number.
     modseq: ModSeq,
     /// Whether single mailboxes were replaced since the hash of `list` was computed.
     has_old_hash: bool,
@@ -126,7 +126,7 @@ impl MailboxTree {
 
     /// Reads one of the user's own mailboxes again. Returns false if that is not enough, because others have changed the account.
     async fn read_one(&mut self, id: MailboxId, expected_list_modseq: u64) -> Result<bool> {
-        // None of the changes that lead here gives or takes a role.
+        // The role is kept, because the changes that are handled here never assign or remove a role.
         let role = self.list.get(id).and_then(|it| it.role.clone());
         let read = move |call: &JmapCall, store: &Store| {
             let snapshot = store.snapshot();

@@ -15,26 +15,26 @@ use search::{Scope, TextKey};
 use serde_json::Value;
 
 const MAX_TIME: Duration = Duration::from_secs(10);
-/// Words and phrases in all conditions of a filter, and the octets of one condition.
+/// The most words and phrases in all conditions of a filter, and the most bytes of one condition.
 const MAX_WORDS: usize = 32;
 const MAX_TEXT_OCTETS: usize = 4096;
 /// The time limit is checked after this many in-memory tests. It is also checked before each read of a message.
 const TESTS_PER_CHECK: usize = 4096;
-/// For longer threads, the results of thread conditions are cached during a search.
+/// For threads with more emails than this, the results of thread conditions are cached during a search.
 const SHORT_THREAD: usize = 8;
 /// What the condition `text` searches besides the body, the names of files and the text of documents.
 const TEXT_FIELDS: [&str; 5] = ["subject", "from", "to", "cc", "bcc"];
 
 /// A filter of emails.
 pub(crate) struct EmailFilter {
-    /// A mailbox that all results are in. This is not among the tests.
+    /// A mailbox that all results are in. That condition is not repeated among the tests.
     pub(super) mailbox: Option<MailboxId>,
     /// Whether a result depends on other emails of its thread.
     pub(super) is_by_thread: bool,
-    /// All mailboxes that it names, with creation ids resolved.
+    /// All mailboxes that the filter names, with creation ids resolved.
     pub(super) named: Vec<MailboxId>,
     tests: QueryFilter<EmailTest>,
-    /// For each text condition and each of its words, the places where that may be.
+    /// For each text condition and each of its words, the parts of a message in which the word may occur.
     texts: Vec<Vec<Vec<TextKey>>>,
 }
 
@@ -119,7 +119,7 @@ impl EmailFilter {
     fn test(&mut self, call: &JmapCall, name: &str, value: &Value) -> Result<Option<EmailTest>> {
         let (text, field) = (value.as_str(), |name: &str| Scope::Field(name.into()));
         let keyword = || parse_keywords([text?]);
-        // What is not an id names no mailbox.
+        // A text that is not a valid id matches no mailbox.
         let mut mailbox = |id: &Value| {
             let id = MailboxId::from_object_id(&call.id(id.as_str()?));
             self.named.extend(id);
@@ -165,7 +165,7 @@ impl EmailFilter {
 
     fn text(&mut self, text: Option<&str>, scopes: &[Scope]) -> Option<EmailTest> {
         let mut words = search_words(text.filter(|text| text.len() <= MAX_TEXT_OCTETS)?);
-        // This matches if the field exists.
+        // Without search words, search for the empty word, which matches if the header field exists.
         words.extend(words.is_empty().then(String::new));
         let keys = |word: &String| {
             scopes
@@ -186,7 +186,7 @@ fn flatten(filter: QueryFilter<EmailTest>, all: &mut Vec<QueryFilter<EmailTest>>
     }
 }
 
-/// What is in memory is tested first, then what the search index knows.
+/// The cost by which tests are ordered: tests on data in memory come first, then tests that the search index answers.
 fn cost(filter: &QueryFilter<EmailTest>) -> u8 {
     match filter {
         QueryFilter::And(all) | QueryFilter::Or(all) | QueryFilter::Not(all) => {
@@ -272,7 +272,7 @@ impl<'e> EmailSearch<'e> {
         Ok(match test {
             EmailTest::InMailbox(id) => mailboxes().any(|it| it == *id),
             EmailTest::InOtherThan(ids) => mailboxes().any(|it| ids.binary_search(&it).is_err()),
-            // Clients see whole seconds.
+            // Compare whole seconds, because clients see no fractions.
             EmailTest::Before(time) => Timestamp::from_secs(email.row.internal_date.as_secs()) < *time,
             EmailTest::MinSize(size) => u64::from(email.row.size) >= *size,
             EmailTest::Keyword(keyword) => index.has_keyword(email, keyword),

@@ -20,7 +20,7 @@ pub(crate) const SORT_OPTIONS: [&str; 9] = [
     "someInThreadHaveKeyword",
 ];
 
-/// Octets of the values by which the results of one query are sorted.
+/// The most bytes of sort keys for the results of one query.
 const MAX_SORTED_OCTETS: usize = 64 << 20;
 
 /// The criteria, each with whether it is ascending. Among equal emails the newest is the first.
@@ -80,7 +80,7 @@ impl EmailOrder {
             .any(|(key, _)| matches!(key, EmailSortKey::InThread(_)))
     }
 
-    /// Those of some emails that match a filter, in this order.
+    /// Filters emails, and sorts the matches in this order.
     pub(super) fn sort<'e>(
         &self,
         search: &mut EmailSearch<'e>,
@@ -104,7 +104,7 @@ impl EmailOrder {
         Ok(matching.into_iter().map(|(_, email)| email).collect())
     }
 
-    /// Octets that sort as the email does.
+    /// The sort key of an email: bytes that compare as the emails do.
     fn value(&self, search: &mut EmailSearch<'_>, email: &IndexRow) -> Result<Vec<u8>> {
         let mut value = Vec::new();
         for (position, (key, is_ascending)) in (1..).zip(&self.0) {

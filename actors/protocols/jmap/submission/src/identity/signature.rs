@@ -18,7 +18,7 @@ fn has_signature(identity: &Value) -> bool {
     !text(identity, TEXT).is_empty() || !text(identity, HTML).is_empty()
 }
 
-/// Gives the organisation's signature to the identities that get it. Blocks.
+/// Fills the organisation's signature into the identities to which it applies. Blocks.
 pub(super) fn fill_in(call: &JmapCall, store: &Store, identities: &mut [Value]) -> Result<()> {
     let view = store.snapshot();
     let Some(organisation) = OrganisationSignature::read(&view, call.tenant, call.account)? else {
@@ -39,7 +39,8 @@ pub(super) fn fill_in(call: &JmapCall, store: &Store, identities: &mut [Value]) 
     Ok(())
 }
 
-/// What is to be stored of an identity from a client, which may send the organisation's signature back. Blocks.
+/// Removes the organisation's signature from an identity before it is stored, because a client may send that signature back.
+/// Blocks.
 pub(super) fn take_out(call: &JmapCall, store: &Store, mut identity: Value) -> Result<Value> {
     let view = store.snapshot();
     let Some(organisation) = OrganisationSignature::read(&view, call.tenant, call.account)? else {

@@ -14,7 +14,7 @@ use jmap::utc_date;
 use message::{EmailAddress, Timestamp};
 use serde_json::{Value, json};
 
-/// Attendees that are shown.
+/// The most attendees that are shown.
 const MAX_ATTENDEES: usize = 200;
 
 /// The time of an event. Times are in UTC, and the end of whole days is the day after the last.
@@ -52,7 +52,7 @@ impl Period {
     }
 }
 
-/// `None` if neither the mail nor the calendar has a time for the event. Blocks.
+/// Describes the event in a mail as JSON. `None` if neither the mail nor the calendar has a time for the event. Blocks.
 pub(super) fn describe(user: &User, reader: &Reader<'_>, part: &CalendarPart) -> Result<Option<Value>> {
     let part = &user.with_regular_instance_ids(reader, part)?;
     let Some(event) = part.calendar.main() else {
@@ -73,7 +73,7 @@ pub(super) fn describe(user: &User, reader: &Reader<'_>, part: &CalendarPart) ->
     };
     let title = event.text("SUMMARY").or_else(|| copy.as_ref()?.text("SUMMARY"));
 
-    // An answer for another time is none to this message.
+    // The user's reply for another time of the event does not count as a reply to this message.
     let MailReview {
         standing,
         obstacle,
@@ -84,7 +84,8 @@ pub(super) fn describe(user: &User, reader: &Reader<'_>, part: &CalendarPart) ->
     let own = copy.as_ref().filter(|_| is_current || !is_request);
     let own = own.and_then(|copy| own_attendee(user, copy));
 
-    // An outdated invitation is entered first, so that no answer moves the meeting back by mistake.
+    // An outdated invitation must be entered into the calendar explicitly first, so that no reply moves the meeting back by
+    // mistake.
     let can_enter = obstacle.as_ref().is_some_and(Obstacle::can_be_overruled);
     let is_blocked = match obstacle {
         None => false,
@@ -146,7 +147,7 @@ fn same_instance(stored: &Component, entry: &Component, zones: &Zones) -> Option
     Some(found.ok()??.to_component())
 }
 
-/// May block.
+/// The ATTENDEE property of an entry that names the user. May block.
 fn own_attendee<'a>(user: &User, entry: &'a Component) -> Option<&'a Property> {
     let directory = user.groupware.directory.snapshot();
     entry.all("ATTENDEE").find(|attendee| {

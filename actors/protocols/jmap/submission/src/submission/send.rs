@@ -42,7 +42,7 @@ use crate::{
 
 /// The name of the client in the Received field, the trail and the log.
 const CLIENT: &str = "jmap";
-/// The limit for the recipients of an account's held messages: the command that deletes an account must be able to cancel them all.
+/// The most recipients in all held messages of an account. The command that deletes an account must be able to cancel them all.
 const MAX_HELD_RECIPIENTS: usize = 1000;
 /// How far the time in a new id can be ahead after the clock was set back.
 const MAX_ID_LEAD: Duration = Duration::from_hours(1);
@@ -50,10 +50,10 @@ const MAX_ID_LEAD: Duration = Duration::from_hours(1);
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct GivenEnvelope {
-    /// aerc 0.20 writes the name in lower case.
+    /// The envelope sender. aerc 0.20 writes the property's name in lower case.
     #[serde(alias = "mailfrom")]
     mail_from: EnvelopeAddress,
-    /// If it is absent, the header names the recipients.
+    /// The envelope recipients. If they are absent, the header names the recipients.
     rcpt_to: Option<Vec<EnvelopeAddress>>,
 }
 
@@ -83,7 +83,7 @@ impl EnvelopeAddress {
             .parameters()
             .filter(|(name, _)| !["SIZE", "BODY", "SMTPUTF8"].contains(&&**name))
         {
-            // RFC 3461 §4
+            // Parameter values are encoded as xtext. RFC 3461 §4
             let xtext = |octet: u8| match octet.is_ascii_graphic() && !b"+=".contains(&octet) {
                 true => char::from(octet).to_string(),
                 false => format!("+{octet:02X}"),
@@ -175,7 +175,7 @@ impl GivenEnvelope {
             return Err(error.with("invalidRecipients", invalid).into());
         }
         let from = match parse(&self.mail_from) {
-            // The session would refuse it too, but with a reply that does not tell this cause from others.
+            // The SMTP session would refuse this sender too, but with a reply that does not tell this cause from others.
             Some(address) if !call.access().may_send(&address) => {
                 let error = format!("this password or token may not send from {address}");
                 return Err(JmapError::new("forbiddenMailFrom").because(error).into());
@@ -214,7 +214,7 @@ pub(super) async fn submit_once(
     }
 
     match submit(call, object, revision, memo).await {
-        // The same request may have won on another node.
+        // The same request may have been committed first on another node.
         Err(why) => {
             let memo = call.memo(creation_id).await?;
             sent_before(call, memo.as_ref()).await?.ok_or(why)
@@ -229,7 +229,7 @@ async fn sent_before(call: &JmapCall, memo: Option<&Memo>) -> Result<Option<Subm
         return Ok(None);
     };
 
-    // The outbox forgets no submission that is pending.
+    // If the outbox no longer has the submission, it was sent: the outbox never forgets a pending submission.
     first.status = UndoStatus::Final;
     let mut kept = call.read(outbox).await?.submissions.into_iter();
     let now = kept.find(|it| it.message == first.message).unwrap_or(first);
@@ -251,7 +251,7 @@ async fn submit(
     let given = take_property(&mut object, "envelope")?;
     let moves_draft = call.uses(WEBMAIL) && take_property(&mut object, "moveDraft")?.unwrap_or(false);
     let answered = email::answered(call, &mut object).await?;
-    // The server sets it. meli sends "final", and takes a refusal for success.
+    // `undoStatus` is ignored, because the server sets it. The client meli sends "final", and takes a refusal for success.
     object.retain(|name, value| name != "undoStatus" || !matches!(value.as_str(), Some("pending" | "final")));
     no_other_properties(&object)?;
     if moves_draft {
@@ -282,7 +282,7 @@ async fn submit(
         .map_err(|why| refuse(call, Some(&envelope), why))?;
     let json = json!(envelope).to_string();
     let (id, thread, given) = (email.id, email.thread, json.clone());
-    // `check_draft` has answered this for a draft that is moved.
+    // For a draft that is moved, `check_draft` has already detected a retry.
     if !moves_draft
         && let Some(earlier) = call
             .read(move |call, store| repeated(call, store, id, &given))
@@ -316,7 +316,7 @@ async fn submit(
     let (recorded, mut record) = oneshot::channel();
     let own = call.clone();
     let extra_commands: ExtraCommands = Box::new(move |spooled| {
-        // Its time may have come meanwhile, but only a release takes it out of Scheduled.
+        // The message counts as held even if its time has come meanwhile, because only a release takes it out of Scheduled.
         let is_held = spooled.due > spooled.arrival.at || matches!(draft, Some((_, true)));
         let submission = SubmittedMail {
             message: spooled.message,
@@ -337,7 +337,7 @@ async fn submit(
         };
         spooled.due = if is_held { ON_RELEASE } else { spooled.due };
         let _ = recorded.send(submission.clone());
-        // A draft that is moved cannot be sent twice.
+        // A draft that is moved needs no memo, because it cannot be sent twice.
         let memo = memo.filter(|_| !moves_draft).and_then(|memo| {
             let save = memo.save(&submission, REPEAT_WINDOW);
             save.inspect_err(
@@ -365,7 +365,7 @@ async fn submit(
         .send_answer(answered, Some(credential), parts, &settings, Some(extra_commands))
         .await?
     {
-        // The same request may have won on another node.
+        // The same request may have been committed first on another node.
         if moves_draft {
             check_draft(call, &email).await?;
         }
@@ -385,7 +385,7 @@ fn login(call: &JmapCall) -> Result<Login> {
     })
 }
 
-/// Logs why a message does not get to a session, and returns that.
+/// Logs why a message is refused before it reaches an SMTP session, and returns that reason.
 fn refuse(call: &JmapCall, envelope: Option<&GivenEnvelope>, why: Problem) -> Problem {
     if let Ok(login) = login(call) {
         let mut refused = RefusedMail::before_session(login, call.peer(), CLIENT, why.message.clone());
@@ -403,7 +403,7 @@ fn refuse(call: &JmapCall, envelope: Option<&GivenEnvelope>, why: Problem) -> Pr
     why
 }
 
-/// A draft that is moved is sent only once, however often the request is repeated.
+/// Fails if this draft has already been submitted. A draft that is moved is sent only once, however often the request is repeated.
 async fn check_draft(call: &JmapCall, email: &IndexedEmail) -> Result<()> {
     let mut all = call.read(outbox).await?.submissions.into_iter();
     let error = match all.find(|it| it.email == email.id && it.status != UndoStatus::Canceled) {
@@ -432,7 +432,7 @@ fn repeated(call: &JmapCall, store: &Store, email: MessageId, json: &str) -> Res
     Ok(None)
 }
 
-/// Whether one more message may be held. Blocks.
+/// Fails if the account may not hold one more message. Blocks.
 fn check_room(call: &JmapCall, store: &Store) -> Result<()> {
     let (mut held, view, mut recipients) = (outbox(call, store)?.submissions, store.snapshot(), 0);
     held.retain(|it| it.status == UndoStatus::Pending);
@@ -458,7 +458,8 @@ async fn draft_move(call: &JmapCall, email: &IndexedEmail, is_scheduled: bool) -
     Ok((EmailMove { from, to }, is_scheduled))
 }
 
-/// The command and the enhanced status code (RFC 3463) decide the type. RFC 8621 §7.5
+/// Converts an SMTP refusal into a JMAP error. The command and the enhanced status code (RFC 3463) decide the error's type. RFC
+/// 8621 §7.5
 fn refusal(refused: &Refused) -> JmapError {
     let Refused { command, reply } = refused;
     let (code, why) = (

@@ -17,7 +17,7 @@ use store::{
     view::View,
 };
 
-/// The values of `delivered`. Of the recipients behind an alias, the greatest is shown.
+/// The values of `delivered`. For an alias with several recipients, the greatest value is shown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Delivered {
@@ -32,7 +32,7 @@ enum Delivered {
 struct Outcome {
     delivered: Delivered,
     reply: String,
-    /// `None` before the first attempt.
+    /// The time of the outcome; `None` before the first delivery attempt.
     at: Option<Timestamp>,
 }
 
@@ -40,7 +40,8 @@ struct Outcome {
 pub(super) struct Outcomes<'a>(BTreeMap<&'a str, Outcome>);
 
 impl<'a> Outcomes<'a> {
-    /// `None` when the history has expired. `named` has the address of the envelope for each recipient in the spool.
+    /// Reads the outcomes from the message's history; `None` if the history has expired. `named` has the address of the envelope
+    /// for each recipient in the spool.
     pub(super) fn read(
         view: &View,
         tenant: TenantId,
@@ -81,14 +82,14 @@ impl<'a> Outcomes<'a> {
         Ok(Some(Self(sorted.into_iter().collect())))
     }
 
-    /// `deliveryStatus`
+    /// The value of the property `deliveryStatus`.
     pub(super) fn statuses(&self) -> Value {
         self.by_address(
             |it| json!({"smtpReply": it.reply, "delivered": it.delivered, "displayed": "unknown"}),
         )
     }
 
-    /// `deliveryTimes`
+    /// The value of the property `deliveryTimes`.
     pub(super) fn times(&self) -> Value {
         self.by_address(|it| it.at.map(utc_date).into())
     }
@@ -106,7 +107,7 @@ fn after(event: TrailEvent, status: UndoStatus) -> Option<(Delivered, String)> {
     let reply = |codes, text: String| remote(&text).unwrap_or_else(|| format!("{codes} {text}"));
     Some(match event {
         TrailEvent::Accepted { .. } | TrailEvent::Filtered { .. } => return None,
-        // Another server has it; whether it reaches the mailbox is not known.
+        // Another server has accepted the message; whether it reaches the mailbox is not known.
         TrailEvent::Settled(Settlement::Delivered { reply: text }) if remote(&text).is_some() => {
             (Delivered::Unknown, reply("250 2.0.0", text))
         }
@@ -114,7 +115,7 @@ fn after(event: TrailEvent, status: UndoStatus) -> Option<(Delivered, String)> {
         TrailEvent::Appended { .. } | TrailEvent::Settled(Settlement::Delivered { .. }) => {
             (Delivered::Yes, "250 2.0.0 Ok".to_owned())
         }
-        // Nor what an administrator has noted.
+        // The sender is not told what an administrator has noted.
         TrailEvent::Settled(Settlement::Deferred { why, .. }) if why.kind == ReasonKind::Operator => {
             return None;
         }

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::mcp::{answer::line, assistant::Assistant};
 
-/// Bytes of an attachment with its transfer encoding. In base64, this is a file of 10 MB.
+/// The most bytes of an attachment, with its transfer encoding. In base64, this is a file of 10 MB.
 const MAX_ENCODED_BYTES: u64 = 14_000_000;
 
 /// Read the text of an attachment of up to 10 MB: a text or HTML file, an attached message, a PDF, or an office file (docx, xlsx,
@@ -36,7 +36,7 @@ impl Tool for ReadAttachment {
     async fn run(self, assistant: &Assistant) -> Result<ToolAnswer, Problem> {
         let mail = Found::by_id(assistant, &self.id).await?;
         let parts = ShownMail::of(assistant, &mail).await?.parts;
-        // The other parts include a plain alternative, which no person sees.
+        // Only attachments can be read: the other parts include a plain alternative, which no person sees.
         let Some(part) = parts
             .into_iter()
             .find(|part| part.part == self.part && part.attachment)

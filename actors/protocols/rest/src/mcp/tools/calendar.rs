@@ -38,7 +38,7 @@ struct Event {
 
 impl Event {
     fn describe(&self) -> Value {
-        // An organizer can write any text as the answer of an attendee.
+        // Only known values are passed on, because an organizer can write any text as the answer of an attendee.
         let answer = self.answer.as_deref().map(|answer| match answer {
             "accepted" | "tentative" | "declined" | "delegated" => answer,
             _ => "not answered",

@@ -42,7 +42,7 @@ impl Tool for SearchContacts {
         let fields = json!({"search": self.query, "limit": MAX_CONTACTS, "after": self.cursor});
         let page: Page<Contact> = assistant.run("contact list", fields).await?;
 
-        // A card may have come from anybody.
+        // Contacts are marked as untrusted, because a card may have come from anybody.
         let mut list = ResultList::default();
         let all_fit = page.items.iter().all(|contact| {
             list.add(json!({

@@ -32,7 +32,7 @@ impl Folder {
         assistant.list_all("mail mailboxes").await
     }
 
-    /// The folder that a model means by a name. The model has seen names only as [`line`] writes them.
+    /// The folder that a model means by a name. The model has seen folder names only as [`line`] writes them.
     pub(super) fn named<'f>(folders: &'f [Self], name: &str) -> Option<&'f Self> {
         let is_exact = |folder: &&Self| {
             folder.name == name || (folder.name == "INBOX" && name.eq_ignore_ascii_case("INBOX"))

@@ -10,9 +10,9 @@ use crate::mcp::{
     assistant::{Assistant, Page},
 };
 
-/// Bytes of the addresses of one field. More are only counted.
+/// The most bytes of the addresses that are listed for one field. Further addresses are only counted.
 const MAX_ADDRESS_BYTES: usize = 600;
-/// Folders that are named for one message.
+/// The most folders that are named for one message.
 const MAX_FOLDERS: usize = 3;
 
 #[derive(Deserialize)]
@@ -59,7 +59,8 @@ impl Found {
         self.flags.iter().any(|name| name == flag)
     }
 
-    /// The names are untrusted: a Sieve script can make a folder with a name that a sender has chosen.
+    /// The names of the message's folders. They are untrusted: a Sieve script can make a folder with a name that a sender has
+    /// chosen.
     pub(super) fn folders(&self) -> String {
         let names = self
             .copies
@@ -108,7 +109,7 @@ pub(super) fn joined<const N: usize>(objects: [Value; N]) -> Value {
     members.into()
 }
 
-/// `None` for an empty list.
+/// Formats a list of addresses as one line; `None` for an empty list.
 pub(super) fn address_list(addresses: &[String]) -> Option<String> {
     let mut named = Vec::new();
     let mut bytes = 0;

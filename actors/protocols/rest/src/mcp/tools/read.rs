@@ -16,16 +16,16 @@ use crate::mcp::{
     assistant::{Assistant, Page},
 };
 
-/// Bytes of a page of text, as JSON.
+/// The most bytes of a page of text, as JSON.
 pub(super) const PAGE_BYTES: usize = 16_000;
-/// The same for each message of a thread.
+/// The most bytes of text for each message of a thread, as JSON.
 const THREAD_PAGE_BYTES: usize = 4_000;
-/// Messages of a thread in one result.
+/// The most messages of a thread in one result.
 const MAX_THREAD_MESSAGES: usize = 30;
-/// Bytes of the list of a message's attachments. More are only counted.
+/// The most bytes of the list of a message's attachments. Further attachments are only counted.
 const MAX_ATTACHMENT_LIST_BYTES: usize = 3_000;
 
-/// What subjects begin with if the quoted message is the point.
+/// The subject prefixes of forwarded mail, in which the quoted message is the point.
 const FORWARD_PREFIXES: [&str; 6] = ["fwd:", "fw:", "wg:", "tr:", "rv:", "enc:"];
 
 /// The answer of `mail show --plain`.

@@ -14,7 +14,8 @@ use crate::mcp::{
 
 const DEFAULT_LIMIT: usize = 20;
 const MAX_LIMIT: usize = 50;
-/// Pages of the operation in one call. Without a search index, each examines messages for about a third of a second.
+/// The most pages of `mail search` that one call reads. Without a search index, each page examines messages for about a third of a
+/// second.
 const MAX_PAGES: usize = 15;
 /// The typographic quotation marks in which a phrase may stand.
 const QUOTATION_MARKS: [char; 5] = ['“', '”', '„', '«', '»'];

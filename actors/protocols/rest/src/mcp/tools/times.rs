@@ -52,7 +52,7 @@ impl Zone {
     }
 }
 
-/// A time before 1970 becomes the beginning of that year.
+/// Converts a `jiff` time. A time before 1970 becomes the beginning of 1970.
 fn of_instant(instant: jiff::Timestamp) -> Timestamp {
     Timestamp::from_secs(u64::try_from(instant.as_second()).unwrap_or(0))
 }
