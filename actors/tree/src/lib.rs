@@ -170,7 +170,7 @@ pub struct ServerParts {
     pub config: Arc<Config>,
     /// Listening sockets and their certificates.
     pub ports: ListenerTable,
-    /// Passwords that need no hash.
+    /// The cache of verified passwords, which need not be hashed again.
     pub passwords: authenticator::VerifiedPasswords,
     /// The limit of open connections over all listeners.
     pub connections: ConnectionLimit,
@@ -190,7 +190,7 @@ pub struct ServerParts {
     pub shell: LocalSocket,
     /// The socket of `server.sendmail`.
     pub sendmail: Option<LocalSocket>,
-    /// The socket beside it, for the requests of the `sendmail` command.
+    /// The socket beside that of `server.sendmail`, for the requests of the `sendmail` command.
     pub sendmail_requests: Option<LocalSocket>,
     /// The runtime of the thread that serves `shell`.
     pub shell_runtime: Handle,
@@ -198,7 +198,7 @@ pub struct ServerParts {
     pub http: health::HttpSockets,
     /// This node in its cluster, unless it is alone.
     pub cluster: Option<ClusterNode>,
-    /// Its shared settings.
+    /// The settings that this node shares with its cluster.
     pub settings: Option<Arc<MemberSettings>>,
     /// Lets operations restart the process.
     pub stop: StopRequest,
@@ -206,7 +206,7 @@ pub struct ServerParts {
 
 /// The tree before it is started.
 pub struct ServerTree {
-    /// Its root.
+    /// The root supervisor.
     pub root: Supervisor,
     /// The context of operations, with the services of the tree.
     pub admin: AdminContext,
@@ -219,7 +219,7 @@ pub fn tree(parts: &ServerParts) -> ServerTree {
     tree_with(parts, None)
 }
 
-/// The same for a node that may share its databases with others.
+/// Like [`tree`], for a node that may share its databases with others.
 pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> ServerTree {
     let directory = Directory::default();
     let args = directory::Args {
@@ -414,7 +414,7 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
             "fetcher",
             (admin.clone(), tenants),
         )))
-        // Before the listeners, so that administrators can watch the server start and drain.
+        // The shell starts before the listeners, so that administrators can watch the server start and drain.
         .child(shell(parts))
         .child(listeners::listeners(parts, &shared, protocols.router()));
     let root = match &parts.sendmail {
@@ -441,7 +441,7 @@ fn serve_other_nodes(admin: &AdminContext, directory: &Directory) {
     });
 }
 
-/// The cluster is the first child, because every write of the others may need it.
+/// The root supervisor. The cluster is its first child, because every write of the others may need it.
 fn root(
     parts: &ServerParts,
     shared_node: Option<&SharedNode>,
@@ -482,7 +482,7 @@ struct SessionServices {
     watchers: Watchers,
 }
 
-/// Many restarts are allowed: no other part of the server depends on metrics.
+/// The supervisor `/telemetry`. Many restarts are allowed: no other part of the server depends on metrics.
 fn telemetry(parts: &ServerParts) -> Supervisor {
     let args = sampler::Args {
         context: parts.admin.clone(),

@@ -72,7 +72,7 @@ impl ListenerFactory {
         }
     }
 
-    /// For mail of accounts that does not come through a listener.
+    /// The parts of a submission session, for mail of accounts that does not come through a listener.
     pub(super) fn submission(&self, config: &Config) -> smtp_server::Parts {
         let scanning = config
             .listeners
@@ -158,7 +158,7 @@ impl ListenerFactory {
     }
 
     fn pop3(&self, config: &Config, listener: &Listener, security: &Security) -> pop3_server::Parts {
-        // POP3 lists a mailbox from its view, and there may be no IMAP listener that sets this.
+        // POP3 lists a mailbox from its view, and there may be no IMAP listener that sets the size of the view cache.
         let views = &self.shared.views;
         views.set_budget(config.imap.view_cache.as_bytes() as usize);
         pop3_server::Parts {
@@ -189,7 +189,7 @@ impl ListenerFactory {
     }
 }
 
-/// For the operations on the mail of accounts.
+/// The service for the operations on the mail of accounts.
 pub(super) fn mail_service(parts: &ServerParts, shared: &SessionServices) -> mail_api::MailService {
     let factory = ListenerFactory::new(parts, shared);
     mail_api::MailService {
@@ -208,7 +208,8 @@ pub(super) fn groupware(parts: &ServerParts, shared: &SessionServices) -> groupw
     groupware::Groupware::new(node, shared.directory.clone(), shared.limits.clone())
 }
 
-/// For decisions about mail that is not sent. A protocol without a listener gets the usual settings.
+/// The parts of SMTP sessions, for deciding what would happen to mail without sending it. A protocol without a listener gets the
+/// usual settings.
 pub(super) fn listener_parts(parts: &ServerParts, shared: &SessionServices) -> ListenerParts {
     let factory = ListenerFactory::new(parts, shared);
     ListenerParts(Arc::new(move |config, protocol| {
@@ -251,8 +252,8 @@ pub(super) fn listeners(parts: &ServerParts, shared: &SessionServices, router: R
         .removal_deadline(|settings| settings.of::<Config>().server.drain_deadline)
 }
 
-/// The same value for protocols with the same type of session. A listener keeps its connections when its protocol changes within
-/// a family.
+/// The family of a protocol: protocols with the same type of session have the same family. A listener keeps its connections when
+/// its protocol changes within a family.
 const fn family(protocol: Protocol) -> Protocol {
     match protocol {
         Protocol::Submission | Protocol::Lmtp => Protocol::Smtp,
@@ -312,7 +313,7 @@ impl ListenerBranch {
         )
     }
 
-    /// The clients of edges get other settings than those that connect directly.
+    /// Builds a listener's supervisor with its acceptor. The clients of edges get other settings than those that connect directly.
     fn with_acceptor<A: Actor>(
         self,
         connections: &Dynamic<A>,
@@ -354,7 +355,7 @@ impl ListenerBranch {
         Some(entrance)
     }
 
-    /// `None` if the configuration does not have this listener any more.
+    /// The configuration of a listener's acceptor; `None` if the configuration does not have this listener any more.
     fn acceptor_config(
         &self,
         config: &Config,
@@ -386,7 +387,8 @@ fn session_starter<S: Session>(make_parts: MakeParts<S>, sessions: Dynamic<Sessi
     })
 }
 
-/// Open connections share the listener, so their next request sees a new configuration.
+/// Makes the function that starts web connections. Open connections share the listener, so their next request sees a new
+/// configuration.
 fn web_starter(listener: WebListener) -> MakeConnect {
     let listener = Arc::new(listener);
     Box::new(move |factory, config, _, security| {
@@ -426,7 +428,7 @@ type MakeConnect = Box<dyn Fn(&ListenerFactory, &Config, &Listener, &Security) -
 /// Makes what the sessions of a listener share.
 type MakeParts<S> = fn(&ListenerFactory, &Config, &Listener, &Security) -> <S as Session>::Parts;
 
-/// The limit is set before the first connection is accepted.
+/// The supervisor of a listener's connections. Its limit is set before the first connection is accepted.
 fn connections<A: Actor>() -> Dynamic<A> {
     Dynamic::new("connections", 0, Restart::Transient, SESSION_INTENSITY)
 }

@@ -36,19 +36,19 @@ use tokio::{
 
 use super::{SESSION_INTENSITY, ServerParts, SessionServices, listeners::ListenerFactory};
 
-/// Open SMTP connections. Further ones get 421.
+/// The most open SMTP connections. Further connections get 421.
 const MAX_CONNECTIONS: usize = 64;
 
-/// Requests that are answered at once. Each has its message in memory; further ones wait in the backlog.
+/// The most requests that are answered at once. Each has its message in memory; further requests wait in the backlog.
 const MAX_REQUESTS: usize = 8;
 
 /// The pause when no further connection can be opened.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(50);
 
-/// The name for rate limits.
+/// The listener name under which local mail is rate-limited.
 const NAME: &str = "sendmail";
 
-/// What it needs to start.
+/// The arguments for starting the acceptor of a sendmail socket.
 #[derive(Clone)]
 pub(super) struct Args {
     socket: LocalSocket,
@@ -65,10 +65,10 @@ enum Service {
     Requests(Address<pickup::Msg>),
 }
 
-/// The actor.
+/// The actor that accepts connections on one sendmail socket.
 pub(super) struct Sendmail;
 
-/// Its state.
+/// The state of the [`Sendmail`] actor.
 pub(super) struct State {
     socket: LocalSocket,
     accepting: Tasks,
@@ -164,7 +164,8 @@ async fn accept(listener: UnixListener, args: Args) -> Result<(), ActorError> {
     }
 }
 
-/// A panic costs only its own request. A crash would cut off the other open requests too, perhaps after their mail was queued.
+/// Serves one request of the `sendmail` command. A panic fails only this request. A crash would cut off the other open requests
+/// too, perhaps after their mail was queued.
 async fn serve_request(mail: LocalMail, pickup: Address<pickup::Msg>, stream: UnixStream) {
     match catching(pin!(sendmail::serve(&mail, &pickup, stream))).await {
         Ok(Ok(())) => {}
@@ -213,7 +214,8 @@ impl Args {
             .listener(NAME)
             .admit(peer.ip())
             .map_err(io::Error::other)?;
-        // Both are streams to the system; only the options of TCP differ, which the connection does not need.
+        // The Unix socket is wrapped as a `TcpStream`. Both are stream sockets; only the TCP options differ, which the connection
+        // does not need.
         let refused = connect(TcpStream::from_std(stream)?, peer, permit).err();
         match refused {
             Some(stream) => stream

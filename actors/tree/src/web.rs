@@ -63,7 +63,7 @@ impl WebProtocols {
         }
     }
 
-    /// DAV comes first, because it also answers some methods at `/`.
+    /// The router with all protocols. DAV comes first, because it also answers some methods at `/`.
     pub(super) fn router(&self) -> Router {
         let scim = ScimContext {
             limits: Arc::clone(&self.rest.api.limits),
@@ -79,7 +79,8 @@ impl WebProtocols {
             .with(self.pages.clone())
     }
 
-    /// For callers that have only an `AdminContext`: the sender of JMAP's push messages, and each protocol's function `respond`.
+    /// Adds the protocols' contexts to the services, for callers that have only an `AdminContext`: the sender of JMAP's push
+    /// messages, and each protocol's function `respond`.
     pub(super) fn add_to(&self, services: RunningServices) -> RunningServices {
         services
             .with(self.dav.clone())

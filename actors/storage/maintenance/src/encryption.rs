@@ -26,11 +26,11 @@ use store::{
     view::View,
 };
 
-/// A master key is not stretched like a password, so it must be too long to guess.
+/// The minimum length of a master key. It is not stretched like a password, so it must be too long to guess.
 const MIN_MASTER_KEY: usize = 32;
 /// From this format level on, all nodes of a cluster can decrypt.
 const MIN_FORMAT_LEVEL: u32 = 3;
-/// From this one on, they read sealed records.
+/// From this format level on, all nodes of a cluster can read encrypted (sealed) records.
 const SEALING_FORMAT_LEVEL: u32 = 4;
 const UPGRADE_FIRST: &str = "upgrade all nodes of the cluster first";
 const NOT_SEALED: &str = "addresses of accounts and aliases; names of folders and files; sizes, times and flags; the list of refusals";
@@ -70,9 +70,9 @@ pub struct EncryptionStatus {}
 pub struct EncryptionReport {
     /// off; on; or locked: mail can be neither read nor stored.
     pub state: &'static str,
-    /// Why it is locked, or would be after a restart.
+    /// Why the store is locked, or would be after a restart.
     pub problem: Option<String>,
-    /// When it was turned on.
+    /// When encryption was turned on.
     since: Option<Time>,
     /// What was stored before: clear; encrypting; removing clear copies; or encrypted.
     old_data: Option<&'static str>,
@@ -85,7 +85,7 @@ pub struct EncryptionReport {
 }
 
 impl EncryptionReport {
-    /// The state of this node.
+    /// Reads the state of encryption on this node.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -125,7 +125,7 @@ impl EncryptionReport {
     }
 }
 
-/// How far the data from before is encrypted on this node. Blocks.
+/// How far this node has encrypted the data from before encryption was turned on. Blocks.
 fn old_data(store: &Store, data: &Path) -> Result<&'static str, Problem> {
     let view = store.snapshot();
     // A member writes this file when its log and its own key are encrypted.
@@ -175,7 +175,8 @@ impl Operation for EncryptionEnable {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         require_encrypted(context, false).await?;
-        // The owner of another shard could write records in clear after those of its tenants were encrypted.
+        // Refused with several shards: the owner of another shard could still write plaintext records after its tenants' records
+        // were encrypted.
         if !context.config().shards.is_empty() {
             return Err(Problem::failed(
                 "encryption must be turned on before shards are added",
@@ -284,7 +285,8 @@ impl Operation for EncryptionRotate {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         require_encrypted(context, true).await?;
-        // Otherwise a secret that was not read again yet would seem to be rotated.
+        // Check that the configured key is really new. Otherwise a secret that has not been read again yet would seem to be
+        // rotated.
         let is_in_use = |store: &Store| Ok::<_, Problem>(store.check_master_key().is_ok());
         if context.read(is_in_use).await? {
             return Err(Problem::failed(

@@ -19,9 +19,9 @@ use supervision::{
     report_panic,
 };
 
-/// How often it looks for work, and the first pause after a failure.
+/// How often the encryptor looks for work, which is also the first retry delay after a failure.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The longest pause after failures. An attempt can rewrite much of the store.
+/// The longest retry delay after failures. It is long, because an attempt can rewrite much of the store.
 const MAX_RETRY: Duration = Duration::from_secs(60 * 60);
 
 /// The encryptor, for its supervisor.
@@ -32,7 +32,7 @@ pub fn child(node: &Node) -> Child {
 struct Encryptor;
 
 enum Msg {
-    /// Sent by its timer.
+    /// Sent by the encryptor's timer: take the next step.
     Step,
     /// Sent by the task of a step, with the pause before the next one; `None` if all is done.
     Stepped(OldData, Result<Option<Duration>, Problem>),
@@ -40,10 +40,10 @@ enum Msg {
 
 struct State {
     node: Node,
-    /// It is with the task during a step.
+    /// How far the old data is encrypted. During a step, the step's task has this position.
     position: OldData,
     tasks: Tasks,
-    /// A long step stops when this is dropped.
+    /// A liveness token: a long step stops when this is dropped.
     alive: Arc<()>,
     retry: Backoff,
     failure: Option<String>,
@@ -51,7 +51,8 @@ struct State {
 }
 
 impl Actor for Encryptor {
-    // Classes are values of a label of metrics, and their number is limited.
+    // The encryptor shares the class of the maintenance actor, because classes are values of a metric label, and their number is
+    // limited.
     const CLASS: &'static str = "store_maintenance";
     type Msg = Msg;
     type Args = Node;
@@ -102,10 +103,11 @@ impl State {
 
         let address = ctx.address();
         self.tasks.spawn("step", async move {
-            // Not on the threads for reads, which deliveries wait for.
+            // The step runs outside the pool for reads, which deliveries wait for.
             let stepped = match catching(pin!(blocking(work))).await {
                 Ok(stepped) => stepped,
-                // A restart would forget the back-off, and meet the same record again within seconds.
+                // A panic counts as a failed step: a restarted actor would forget the backoff, and meet the same record again
+                // within seconds.
                 Err(panic) => {
                     let problem = Problem::failed(format!("a step has panicked: {panic}"));
                     report_panic("encryption of old data", panic);
@@ -150,7 +152,7 @@ fn step(
     }
 
     if !store.is_scrubbed() {
-        // Searches have it built again.
+        // Delete the search index, which is not encrypted yet. The next searches have it rebuilt.
         disk::remove_dir_all(&config.server.data.join("search"))?;
         store.scrub(&|| match alive.strong_count() {
             0 => ControlFlow::Break(()),

@@ -24,7 +24,7 @@ impl Actor for Finisher {
     type State = Tasks;
 
     async fn pre_start(ctx: &Context<Infallible>, node: Node) -> Result<Tasks, ActorError> {
-        // A job can take minutes, for which a stop must not wait.
+        // The work runs in a task, because a job can take minutes, and a shutdown must not wait for it.
         let mut tasks = ctx.tasks();
         let schedule = Periodic::every(INTERVAL).starting_after(INTERVAL);
         tasks.spawn_periodic("abandoned jobs", schedule, move || {

@@ -37,13 +37,13 @@ use tokio::sync::oneshot;
 
 use crate::{configuration::SettingsInForce, places};
 
-/// Findings that are kept; more are only counted.
+/// The most findings that are kept; further ones are only counted.
 const MAX_FINDINGS: usize = 100;
 
-/// What reading a record counts for in the speed limit, whatever its size.
+/// The bytes that reading one record counts for in the speed limit, whatever its size.
 const RECORD_OCTETS: u64 = 512;
 
-/// Octets of messages that a check reads between two pauses.
+/// Bytes of messages that a check reads between two pauses.
 const MESSAGE_OCTETS: u64 = 4 << 20;
 
 /// The longest single sleep, so that a job notices soon that it is stopped.
@@ -57,11 +57,11 @@ pub(crate) const NO_TENANT_KEY: &str = "the key of their tenant was erased or lo
 pub struct JobProgress {
     /// What is counted in `done`: records, messages, segments of a backup, or the keyspace that is compacted.
     pub stage: &'static str,
-    /// How many of them are done.
+    /// How many units of the current stage are done.
     pub done: u64,
-    /// How many there are, if that is known.
+    /// How many units the current stage has, if that is known.
     pub total: Option<u64>,
-    /// Octets read, or written to a backup.
+    /// Bytes read, or written to a backup.
     pub octets: u64,
     /// Number of findings of a check.
     pub found: u64,
@@ -76,10 +76,10 @@ pub struct JobProgress {
 /// Why a job did not finish.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JobError {
-    /// It was stopped.
+    /// The job was stopped before its end.
     #[error("stopped by an administrator")]
     Stopped,
-    /// It failed.
+    /// The job has failed for this reason.
     #[error("{0}")]
     Failed(String),
 }
@@ -106,7 +106,7 @@ pub type JobResult = Result<String, JobError>;
 #[derive(Clone, Debug, Default)]
 pub struct JobControl {
     progress: Arc<Mutex<JobProgress>>,
-    /// What is added to some findings, by their place. These name users' folders, so they stay out of the audit log.
+    /// Notes on some findings, by the finding's index. The notes name users' folders, so they stay out of the audit log.
     notes: Arc<Mutex<BTreeMap<usize, String>>>,
     is_stopped: Arc<AtomicBool>,
 }
@@ -146,11 +146,11 @@ impl JobControl {
     }
 }
 
-/// Starts a job on a thread of its own. It reads and writes at most so many octets per second. The returned
-/// future waits for its result.
+/// Starts a job on a thread of its own. It reads and writes at most the given number of bytes per second. The returned future waits
+/// for its result.
 ///
 /// # Errors
-/// When the system has no more threads.
+/// Fails if the system cannot start another thread.
 pub fn start(
     store: Store,
     record: MaintenanceJob,
@@ -198,7 +198,7 @@ pub(crate) fn start_with(
             MaintenanceTask::Backup { dir, keep } => job.backup(Path::new(dir), *keep, now, &settings),
             MaintenanceTask::Reclaim => job.reclaim(),
         };
-        // The caller may close the store next.
+        // Drop the store before sending the result, because the caller may close the store next.
         drop(store);
         // If the maintenance actor has died, the result is not needed.
         let _ = sender.send(result);
@@ -214,7 +214,7 @@ pub(crate) fn start_with(
     })
 }
 
-/// For each tenant, the findings about message data: their places in [`JobProgress::findings`], and the data.
+/// For each tenant, the findings about message data: each finding's index in [`JobProgress::findings`], and its blob.
 type FindingsOfMessages = BTreeMap<TenantId, Vec<(usize, BlobId)>>;
 
 struct Job<'j> {
@@ -281,7 +281,7 @@ impl Job<'_> {
             locked += step.locked;
             control.update(|progress| {
                 progress.done = messages;
-                // New mail has arrived since they were counted.
+                // Drop the total if it is exceeded, because new mail has arrived since the messages were counted.
                 progress.total = progress.total.filter(|total| *total >= messages);
                 progress.octets += step.octets;
                 progress.position.clone_from(&step.next);
@@ -369,7 +369,7 @@ impl Job<'_> {
         Ok(())
     }
 
-    /// What is to be said about objects that no record names. They are no findings, because no mail is damaged.
+    /// A remark on objects in the bucket that no record refers to. Such orphans are no findings, because no mail is damaged.
     fn describe_orphans(&self) -> Result<Option<String>, JobError> {
         if self.store.bucket().is_none() {
             return Ok(None);
@@ -401,7 +401,8 @@ impl Job<'_> {
             .ok()
             .and_then(|order| order.damaged_file());
 
-        // The next restore would take the bad backup, and `keep` would delete the good ones.
+        // An outdated store must not be backed up over earlier backups: the next restore would take the bad backup, and `keep`
+        // would delete the good ones.
         let outdated = describe_outdated(self.store);
         if let Some(problem) = outdated.as_ref().filter(|_| may_have_backups(dir)) {
             return Err(JobError::Failed(format!(
@@ -421,7 +422,7 @@ impl Job<'_> {
         let taken = store.backup_at(configuration.as_ref(), dir, now, |written| {
             control.update(|progress| {
                 progress.done = written.segments + written.known;
-                // Without one, the segments so far show how many the size of the store will make.
+                // Without an earlier backup, the total is estimated from the segments so far and the size of the store.
                 let estimate = estimate.or(written
                     .segments
                     .saturating_mul(live_bytes)
@@ -510,7 +511,7 @@ impl Job<'_> {
         ))
     }
 
-    /// Sleeps for as long as the speed limit requires after so many octets.
+    /// Sleeps for as long as the speed limit requires after `octets` more bytes.
     fn pause(&mut self, octets: u64) -> Result<(), JobError> {
         let free_at = self.speed.after(octets);
         loop {
@@ -530,7 +531,8 @@ fn describe_outdated(store: &Store) -> Option<String> {
     ))
 }
 
-/// A directory that cannot be listed, or whose backups are damaged, may have the only good copy too.
+/// Whether a directory may contain backups. One that cannot be listed, or whose backups are damaged, counts too: it may have the
+/// only good copy.
 fn may_have_backups(dir: &Path) -> bool {
     match backup::list(dir) {
         Ok((intact, damaged)) => !intact.is_empty() || !damaged.is_empty(),
@@ -538,7 +540,7 @@ fn may_have_backups(dir: &Path) -> bool {
     }
 }
 
-/// Whether the store continues its work.
+/// Tells the store to continue its work if the check has passed, and to stop otherwise.
 fn flow(check: Result<(), JobError>) -> ControlFlow<()> {
     match check {
         Ok(()) => ControlFlow::Continue(()),
@@ -560,7 +562,7 @@ impl SpeedLimit {
         }
     }
 
-    /// When the next work may begin, after so many octets.
+    /// When the next work may begin, after `octets` more bytes.
     fn after(&mut self, octets: u64) -> Instant {
         let time = Duration::from_secs_f64(octets as f64 / self.octets_per_second as f64);
         self.free_at = Instant::now().max(self.free_at + time);

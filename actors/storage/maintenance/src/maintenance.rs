@@ -3,7 +3,7 @@
 //!
 //! Supervised by `/store` (permanent). The store keeps a record of the running job. If this actor or the process dies, its
 //! successor continues a check after the last saved position, and a backup with the segments that are missing. It does not reclaim
-//! space again by itself: the process may have died of it.
+//! space again by itself: reclaiming may be what killed the process.
 
 use std::{
     pin::pin,
@@ -48,10 +48,11 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the store may take for a command. Meanwhile this actor handles no other messages.
 const PROPOSE_LIMIT: Duration = Duration::from_secs(30);
 
-/// Known garbage that makes a compaction worthwhile.
+/// The bytes of known garbage from which a compaction is worthwhile.
 const MIN_GARBAGE: u64 = 64 << 20;
 
-/// Commands since the last compaction that make another worthwhile: how much they deleted is only known after it.
+/// The number of commands since the last compaction from which another is worthwhile. How much they deleted is only known after
+/// compacting.
 const MIN_COMMANDS: u64 = 1000;
 
 /// Size of the journals above which flushing the memtables frees some: one journal of 64 MiB always stays.
@@ -62,7 +63,7 @@ pub(crate) const AUTOMATIC: &str = "maintenance";
 
 /// Messages to the maintenance actor.
 pub enum Msg {
-    /// Sent by its timer: save progress, or see whether there is something to do.
+    /// Sent by the actor's timer: save progress, or see whether there is something to do.
     Tick,
     /// Start a job.
     Start(Box<JobRequest>, Reply<Result<StartedJob, String>>),
@@ -89,13 +90,13 @@ pub struct JobRequest {
 
 /// A job that was started.
 pub struct StartedJob {
-    /// Its id in the audit log.
+    /// The job's id in the audit log.
     pub receipt: ReceiptId,
-    /// When it was started.
+    /// When the job was started.
     pub at: Timestamp,
-    /// Its progress.
+    /// The job's progress, and the means to stop it.
     pub control: JobControl,
-    /// Its result. Closed without one if the maintenance actor dies.
+    /// Receives the job's result. The channel is closed without a result if the maintenance actor dies.
     pub result: oneshot::Receiver<JobResult>,
 }
 
@@ -108,22 +109,22 @@ pub struct Jobs {
     pub last: Option<(MaintenanceJob, JobProgress, JobResult)>,
 }
 
-/// The maintenance actor.
+/// The actor that runs checks, backups and space reclamation, one job at a time.
 pub struct Maintenance;
 
-/// Its state.
+/// The state of the [`Maintenance`] actor.
 pub struct State {
     node: Node,
     /// A job that the previous instance of this actor did not finish.
     unfinished: Option<MaintenanceJob>,
-    /// Whether that was read before this node had caught up with its cluster.
+    /// Whether `unfinished` was read before this node had caught up with its cluster.
     is_behind: bool,
     running: Option<RunningJob>,
     last: Option<(MaintenanceJob, JobProgress, JobResult)>,
     /// Commands that were committed before space was last reclaimed, or before this actor started.
     reclaimed_at: u64,
-    /// The last day on which space was reclaimed automatically, or in whose window this actor started: the process may have died
-    /// of it.
+    /// The last day on which space was reclaimed automatically, or in whose window this actor started: reclaiming may be what
+    /// killed the previous process.
     last_day: Option<u64>,
     /// The committed commands at the last tick, and its time.
     last_tick: (u64, Instant),
@@ -269,7 +270,8 @@ impl State {
         commands >= MIN_COMMANDS || (commands > 0 && store.disk_use().garbage() >= MIN_GARBAGE)
     }
 
-    /// Removes journals when free space is low: without new mail the memtables are not flushed, for which journals are kept.
+    /// Removes journals when free space is low: journals are kept until the memtables are flushed, which does not happen without
+    /// new mail.
     fn remove_old_journals(&mut self) {
         // Besides the task of the running job there is one flush at most: it can take as long as a compaction.
         if self.tasks.running() > usize::from(self.running.is_some()) {
@@ -286,7 +288,8 @@ impl State {
         });
     }
 
-    /// Does not wait for the night: until then, even an idle server would read the tombstones of all mail again and again.
+    /// Compacts the spool without waiting for the nightly window: until then, even an idle server would read the tombstones of all
+    /// mail again and again.
     fn compact_spool(&mut self) {
         let store = self.node.store.clone();
         if self.tasks.running() > 0 || !store.should_compact_spool() {
@@ -364,7 +367,7 @@ impl State {
         let ended = ended.map_err(|why| ActorError::because(format!("cannot start a thread: {why}")))?;
         let me = ctx.address();
         self.tasks.spawn("job", async move {
-            // This task ends with the actor, so the actor is there.
+            // The result of the cast is ignored: this task ends with the actor, so the actor is still running.
             let _ = me.cast(Msg::Ended(receipt, ended.await));
         });
         let (client, result) = oneshot::channel();
@@ -404,7 +407,7 @@ impl State {
         let (record, progress) = (job.record.clone(), job.control.progress());
         self.finish(record, progress, result.clone()).await;
         if let Some(client) = job.client.take() {
-            // The client may have gone.
+            // The result of sending is ignored, because the client may have disconnected.
             let _ = client.send(result);
         }
     }
@@ -504,7 +507,7 @@ pub fn describe(task: &MaintenanceTask) -> String {
 /// What the description of a backup begins with.
 pub const BACKUP_PREFIX: &str = "back up the store to ";
 
-/// How many things a job changes.
+/// How many objects a job changes, for the audit log.
 #[must_use]
 pub const fn touches(task: &MaintenanceTask) -> u64 {
     match task {

@@ -425,7 +425,7 @@ impl Operation for SpaceShow {
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<StoreSpace, Problem> {
         let measure = |store: &store::store::Store| {
-            // The disk of a node says nothing about that of its database.
+            // Free space is not shown for a remote store: this node's disk says nothing about the database's disk.
             let free = store.statistics().free_octets.filter(|_| !store.is_remote());
             let disk = store.disk_use();
             Ok::<_, Problem>((disk, free, store.snapshot().skip_unavailable().is_partial()))

@@ -18,7 +18,7 @@ use store::{
 
 const ACCOUNTS_AT_ONCE: usize = 100;
 
-/// The copies of a message that are named. One to a large group has thousands.
+/// The most copies of a message that are named. A message to a large group has thousands.
 const MAX_NAMED: usize = 5;
 
 /// The mailboxes that have the same message data.

@@ -7,8 +7,8 @@
 //! - was saved at the moment of the deletion, and continues its sender, recipients, subject and text. Some clients give each
 //!   version a new Message-ID.
 //!
-//! The last version of a draft has no such successor, so it can come back like other mail. In doubt a draft is kept: if it cannot be
-//! read now, if its successor lacks one of its files, if many drafts were deleted after it, and under a legal hold.
+//! The last version of a draft has no such successor, so it can come back like other mail. When in doubt, a draft is kept: if it
+//! cannot be read now, if its successor lacks one of its files, if many drafts were deleted after it, and under a legal hold.
 //!
 //! Anybody can write a Message-ID, and a restricted credential can set `\Draft` and move mail. Neither may make the server forget
 //! a message. So delivered mail is never a version of a draft, what a restricted credential has added replaces nothing, and what
@@ -53,19 +53,19 @@ pub(crate) const SAME_SAVE: Duration = Duration::from_secs(30);
 /// what restricted credentials have added.
 const MAX_SUCCESSOR_AGE: Duration = Duration::from_hours(30 * 24);
 
-/// Only so many of the drafts that were deleted last are examined, because the beginning of each is read from the store.
+/// Only this many of the most recently deleted drafts are examined, because the beginning of each is read from the store.
 const MAX_EXAMINED_DRAFTS: usize = 200;
 
-/// Successors are looked for among so many of the newest UIDs of a folder.
+/// Successors of a draft are searched for among this many of the newest UIDs of a folder.
 const NEWEST_UIDS: u32 = 200;
 
-/// So many characters at the beginning of a text are read.
+/// The number of characters that are read at the beginning of a text.
 const READ_CHARACTERS: usize = 8000;
 /// How many of a deleted draft's first words must also be in the version that replaces it.
 const COMPARED_WORDS: usize = 400;
-/// So many bytes at the beginning of a file tell it from others.
+/// The number of bytes at the beginning of an attached file that are compared to identify it.
 const COMPARED_FILE_BYTES: usize = 4096;
-/// A long draft may become so much shorter, in percent, without having lost a file that lies beyond its first chunk.
+/// The percentage by which a long draft may shrink without being suspected of having lost a file beyond its first chunk.
 const MAX_SHRINKING_PERCENT: u64 = 2;
 
 /// A message that may be a version of a draft.
@@ -89,7 +89,8 @@ struct Version {
 }
 
 impl Version {
-    /// `None` if the beginning of the message cannot be read now, or if another server has received it. Blocks.
+    /// Reads a message as a version of a draft. `None` if the beginning of the message cannot be read now, or if another server has
+    /// received it. Blocks.
     fn read(
         store: &Store,
         view: &View,
@@ -147,7 +148,7 @@ impl Version {
         self.files.is_superset(&earlier.files) && !(earlier.is_long && has_shrunk)
     }
 
-    /// Whether this version can be what became of an earlier one while somebody wrote on.
+    /// Whether this version could have resulted from somebody continuing to write the earlier one.
     fn continues(&self, earlier: &Self) -> bool {
         self.from == earlier.from
             && self.recipients.is_superset(&earlier.recipients)
@@ -155,8 +156,8 @@ impl Version {
             && self.keeps_words_of(earlier)
     }
 
-    /// Whether all the earlier words are still there; one may have been only begun. A share of them would not do, because a
-    /// signature or a quote can be most of two different letters.
+    /// Whether all words of the earlier version are still there; a word may have been incomplete. A percentage of the words would
+    /// not be enough, because a signature or a quote can be most of two different letters.
     fn keeps_words_of(&self, earlier: &Self) -> bool {
         let mut words = earlier.text.split_whitespace().take(COMPARED_WORDS);
         words.all(|word| self.text.contains(word))
@@ -208,7 +209,7 @@ pub fn replaced_drafts(
     let was_in_drafts =
         |row: &ExpungedMessage| drafts_folder.is_some_and(|it| it.mailbox.name == row.mailbox);
     deleted.retain(|(_, row)| was_in_drafts(row) || row.flags.system.has(SystemFlags::DRAFT));
-    // Only a delivery gives a message a prefix.
+    // Leave out delivered mail: only a delivery gives a message a prefix of header fields.
     deleted.retain(|(_, row)| row.prefix.is_empty());
     deleted.drain(..deleted.len().saturating_sub(MAX_EXAMINED_DRAFTS));
     let Some(oldest) = deleted.iter().map(|(_, row)| row.message).min() else {

@@ -11,7 +11,7 @@ use store::{
 
 use crate::maintenance::BACKUP_PREFIX;
 
-/// The newest entries that are examined. Only changes that began together with the backup come after its entry.
+/// The number of newest audit entries that are examined. Only changes that began together with the backup come after its entry.
 const EXAMINED: usize = 128;
 
 /// Records that the backup from which the store was restored has succeeded.

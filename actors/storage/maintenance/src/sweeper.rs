@@ -60,33 +60,33 @@ use tokio::time::Instant;
 pub use self::retention_clock::RetentionClock;
 use self::{expiring::EXPIRING, expunged::Due};
 
-/// How often it looks for expired records.
+/// How often the sweeper looks for expired records.
 const INTERVAL: Duration = Duration::from_secs(15 * 60);
 
 /// How long to wait after the store could not be read or written.
 const RETRY: Duration = Duration::from_secs(10);
 
-/// Records that one step removes.
+/// The most records that one step removes.
 const STEP: usize = MAX_SWEEP;
 
-/// Accounts that one step examines for old messages and records of expunged ones.
+/// The most accounts that one step examines for old messages and for records of expunged messages.
 const ACCOUNTS: usize = 64;
 
-/// Searches without a result that are made at once.
+/// The most searches without a result that one step makes.
 const SEARCHES: usize = 256;
 
 /// Messages to the sweeper.
 pub enum Msg {
     /// A deletion left something to remove.
     Deleted(TenantId),
-    /// Sent by its timer: take the next step.
+    /// Sent by the sweeper's timer: take the next step.
     Sweep,
 }
 
-/// The sweeper.
+/// The actor that removes deleted and expired records from the store.
 pub struct Sweeper;
 
-/// Its state.
+/// The state of the [`Sweeper`].
 pub struct State {
     node: Node,
     round: Round,
@@ -103,7 +103,7 @@ pub struct State {
 #[derive(Default)]
 struct Round {
     searches: VecDeque<Search>,
-    /// Whether the log has said that expired records wait for the clock.
+    /// Whether the log has already said that expired records are kept until the clock can be trusted.
     has_warned: bool,
 }
 
@@ -116,7 +116,7 @@ struct Search {
     position: Option<Vec<u8>>,
 }
 
-/// What may have to be removed.
+/// The kinds of records that the sweeper searches for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Expired {
     Deleted,
@@ -124,7 +124,7 @@ enum Expired {
     Training,
     /// Deleted messages that nobody can bring back: their account is gone or has too many, or the server keeps none.
     Unwanted,
-    /// Those of one account that exceed its bound.
+    /// The deleted messages of one account that exceed the limit for its deleted mail.
     Excess(AccountId),
     /// Deleted messages that have been kept for long enough.
     Expunged,
@@ -147,7 +147,7 @@ enum Expired {
 }
 
 impl Expired {
-    /// What each tenant has.
+    /// The kinds of records that are searched for in each tenant.
     const OF_TENANTS: [Self; 11] = [
         Self::Deleted,
         Self::Training,
@@ -161,7 +161,7 @@ impl Expired {
         Self::KnownThreads,
         Self::ThreadMerges,
     ];
-    /// What belongs to no tenant.
+    /// The kinds of records that belong to no tenant.
     const OF_SYSTEM: [Self; 4] = [Self::Results, Self::WebhookAttempts, Self::Bans, Self::Audit];
 }
 
@@ -295,7 +295,7 @@ impl State {
 impl Round {
     /// Plans a search for everything that may have expired. Blocks.
     fn begin(&mut self, snapshot: &View) -> Result<(), StoreError> {
-        // A deleted tenant has left the history of its messages.
+        // Include the tenants that only have trails, because a deleted tenant leaves the history of its messages behind.
         let mut tenants: BTreeSet<TenantId> = trail::tenants(snapshot)?.into_iter().collect();
         tenants.extend(directory::tenants(snapshot)?.into_iter().map(|(id, _)| id));
         for kind in Expired::OF_TENANTS {
@@ -331,13 +331,14 @@ impl Round {
     /// Lets the other searches go on after the command of the first one has failed.
     fn postpone(&mut self, why: &ProposeError) {
         match why {
-            // It may be rejected for ever, and no new round begins before this one has ended.
+            // Drop a search whose command was rejected: it may be rejected for ever, and no new round begins before this round has
+            // ended.
             ProposeError::Rejected(_) => drop(self.searches.pop_front()),
             _ => self.searches.rotate_left(1),
         }
     }
 
-    /// Examines next what a deletion has left.
+    /// Plans the search for what a deletion has left behind as the next search.
     fn search_deleted(&mut self, tenant: TenantId) {
         let search = Search::new(tenant, Expired::Deleted);
         let mut planned = self
@@ -515,7 +516,7 @@ fn in_mailboxes(
                 && holds.on(&[account]).is_none()
                 && let Some(expunge) = retention::expired_messages(snapshot, mailbox, kept, now)?
             {
-                // Without the mark, older nodes may be in the cluster.
+                // Without the mark `keeps_expunged`, the cluster may have older nodes, which do not know `ExpungeForGood`.
                 let command = if snapshot.has(&keeps_expunged())? {
                     Command::ExpungeForGood(ExpungeForGood(expunge))
                 } else {
@@ -566,7 +567,7 @@ pub async fn remove_leftovers(node: &Node, config: Arc<Config>, tenant: TenantId
             (command, position) = read.await?;
             match command {
                 Some(command) => match node.propose_until_taken(command).await {
-                    // The sweeper was faster.
+                    // The sweeper has already removed these records.
                     Err(ProposeError::Rejected(Rejected::Stale(_))) => {}
                     answer => answer?,
                 },
@@ -578,7 +579,7 @@ pub async fn remove_leftovers(node: &Node, config: Arc<Config>, tenant: TenantId
     Ok(())
 }
 
-/// Whether a message is in the queue, or may be because the queue cannot be read: its records are kept.
+/// Whether a message is in the queue, or may be because the queue cannot be read: the records of such a message are kept.
 fn is_spooled(snapshot: &View, tenant: TenantId, message: MessageId) -> bool {
     !matches!(spool::message(snapshot, tenant, message), Ok(None))
 }

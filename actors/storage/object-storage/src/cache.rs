@@ -24,18 +24,18 @@ use tokio::time::Instant;
 
 /// How long a file is kept, and with it the copies of mail that has been deleted.
 const MAX_AGE: Duration = Duration::from_hours(24);
-/// A chunk takes at least this space, which bounds the index.
+/// The minimum number of bytes that a chunk counts for, which bounds the size of the index.
 const MIN_OCTETS: u64 = 4096;
 
-/// The upload of an object, and the number of a chunk.
+/// Identifies a cached chunk: the id of its object's upload, and the chunk's number.
 type ChunkId = (Id, u32);
 
-/// All methods block.
+/// The cache on disk for chunks from the bucket. All methods block.
 pub(crate) struct ChunkCache {
     path: PathBuf,
     file_octets: u64,
     has_space: AtomicBool,
-    /// The newer one first.
+    /// The cache's two files, the newer one first.
     files: Mutex<VecDeque<CacheFile>>,
 }
 
@@ -43,7 +43,7 @@ struct CacheFile {
     file: Arc<File>,
     created: Instant,
     octets: u64,
-    /// Offsets and lengths.
+    /// The offset and the length of each chunk in the file.
     index: HashMap<ChunkId, (u64, usize)>,
 }
 

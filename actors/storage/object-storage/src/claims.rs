@@ -30,20 +30,20 @@ use crate::{
 /// The names of all claims begin with this.
 pub(crate) const CLAIM_PREFIX: &str = "angarium-store-";
 
-/// Stands for an earlier user of the prefix, which may have left no claim.
+/// The name of a claim that stands for an earlier user of the prefix, which may have left no claim of its own.
 const EARLIER_CLAIM: &str = "angarium-store-earlier";
 
 /// What a store knows of its use of the bucket.
 #[derive(Clone)]
 pub(crate) struct Claim {
-    /// `None` until the store is set up.
+    /// The name of this store's claim; `None` until the store is set up.
     pub(crate) name: Option<String>,
     /// Whether the store has no object in the bucket.
     pub(crate) is_new: bool,
 }
 
 impl Claim {
-    /// Blocks.
+    /// Reads from the store what it knows of its use of the bucket. Blocks.
     pub(crate) fn of(store: &Store) -> Result<Self, ReadError> {
         let view = store.snapshot().skip_unavailable();
         // A damaged key must not stop uploads.
@@ -117,7 +117,7 @@ pub async fn is_prefix_used(config: &Config) -> Result<bool, BucketError> {
 /// Checks that `bucket.url` leads to the objects of the store, if it has any.
 ///
 /// # Errors
-/// If the marker is missing, or the bucket does not answer.
+/// Fails if the bucket lacks the store's marker object, or does not answer.
 pub async fn check_prefix(node: &Node) -> Result<(), Problem> {
     if node.try_read(Claim::of).await?.is_new {
         return Ok(());

@@ -32,34 +32,34 @@ use tokio::{net::lookup_host, time::timeout};
 
 use crate::{lost::LostObjects, throttle::Throttle};
 
-/// How long a connection is used again. A firewall may have dropped an older one without notice.
+/// How long an idle connection may be reused. A firewall may have dropped an older one without notice.
 const MAX_IDLE: Duration = Duration::from_secs(15);
-/// Octets of a response that are read beyond what is expected, which is enough for an error.
+/// The bytes of a response that are read beyond what is expected, which is enough for an error.
 const MAX_ERROR_OCTETS: usize = 4096;
 /// The longest error code that is reported.
 const MAX_CODE: usize = 64;
 
 type AnyError = Box<dyn Error + Send + Sync>;
 
-/// Copies share their keys, connections and throttle.
+/// A client for an S3-compatible bucket. Clones share their keys, connections and throttle.
 #[derive(Clone)]
 pub(crate) struct S3Client {
     url: WebhookUrl,
     region: String,
     /// `bucket.access_key` and `bucket.secret_key`.
     keys: Arc<Mutex<Option<(String, SecretReference)>>>,
-    /// Instead of those, with `bucket.aws_role`.
+    /// The AWS role whose keys are used instead of `keys`, if `bucket.aws_role` is set.
     role: Option<Arc<AwsRole>>,
     tls: Option<Arc<TlsClient>>,
     pub(crate) timeout: Duration,
     idle: Arc<Mutex<Vec<Connection>>>,
     pub(crate) throttle: Arc<Throttle>,
     pub(crate) lost: Arc<LostObjects>,
-    /// Whether all failures that may pass are repeated for as long as there is time.
+    /// Whether all temporary failures are retried until the timeout.
     is_patient: bool,
     /// Whether any request of this process has got a response.
     has_answered: Arc<AtomicBool>,
-    /// Has run once the bucket has hidden an object instead of deleting it.
+    /// Makes sure that the warning is logged only once when the bucket hides an object (versioning) instead of deleting it.
     versioning_warning: Arc<Once>,
 }
 
@@ -77,7 +77,7 @@ struct Connection {
 type SocketTask = tokio::task::JoinSet<hyper::Result<()>>;
 
 impl S3Client {
-    /// Reads the authorities, but does not connect.
+    /// Makes a client. Reads the certificate authorities, but does not connect.
     pub(crate) fn new(BucketUrl(url): &BucketUrl, config: &Config) -> io::Result<Self> {
         let role = config
             .bucket
@@ -115,14 +115,15 @@ impl S3Client {
         }
     }
 
-    /// Follows a reload. One that removes the bucket leaves the keys, because the bucket is used until the next start.
+    /// Takes the keys from a reloaded configuration. A reload that removes the bucket leaves the old keys, because the bucket is
+    /// used until the next start.
     pub(crate) fn set_keys(&self, config: &BucketConfig) {
         if let Some(keys) = config.access_key.clone().zip(config.secret_key.clone()) {
             *self.keys.lock() = Some(keys);
         }
     }
 
-    /// An object of this size; of a larger one only the beginning. `None` if it or the bucket does not exist.
+    /// Downloads an object, or only its first `octets` bytes if it is larger. `None` if the object or the bucket does not exist.
     pub(crate) async fn get(&self, name: &str, octets: usize) -> Result<Option<Bytes>, BucketError> {
         match self
             .send(
@@ -206,7 +207,7 @@ impl S3Client {
         };
         credentials.sign(&mut request, at).map_err(unavailable)?;
 
-        // Not signed, because proxies may change it.
+        // This header is added after signing, because proxies may change it.
         request
             .headers_mut()
             .insert(USER_AGENT, HeaderValue::from_static(net::USER_AGENT));
@@ -241,7 +242,7 @@ impl S3Client {
                 return Ok(Response::from_parts(head, content.into()));
             }
         }
-        // After an error the server may not have read the whole request.
+        // Reuse the connection only after a success: after an error the server may not have read the whole request.
         if head.status.is_success() {
             connection.used = Instant::now();
             self.idle().push(connection);
@@ -256,7 +257,7 @@ impl S3Client {
         {
             return Ok(connection);
         }
-        // The resolver of the system, because the name is often a private one.
+        // Use the system's resolver, because the name is often a private one.
         let WebhookUrl { host, port, .. } = &self.url;
         let addresses: Vec<_> = lookup_host((&**host, *port))
             .await?

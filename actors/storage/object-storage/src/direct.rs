@@ -26,7 +26,7 @@ use crate::{
     objects::{S3Bucket, upload},
 };
 
-/// With a longer `store.tier_after`, the operator wants recent mail in the database.
+/// Direct uploads are off if `store.tier_after` is longer than this, because the operator then wants recent mail in the database.
 const MAX_TIER_AFTER: Duration = Duration::from_hours(1);
 
 /// How long a client waits for the bucket: `bucket.timeout` divided by this, and more for each object.

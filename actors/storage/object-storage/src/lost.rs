@@ -22,7 +22,7 @@ use crate::objects::{S3Bucket, parse_name};
 
 const FILE: &str = "lost-objects";
 
-/// `check store` names all others.
+/// The most lost objects that are remembered. `check store` names all others.
 const MAX_REMEMBERED: usize = 100;
 
 /// An object of this blob that this node has found missing or damaged. Does not ask the bucket.
@@ -92,7 +92,7 @@ impl LostObjects {
         Ok(None)
     }
 
-    /// Describes that object. Blocks.
+    /// Describes the first lost object that a message still needs. Blocks.
     pub(crate) fn problem(&self, view: &View) -> Result<Option<String>, StoreError> {
         Ok(self.first_needed(view)?.map(|StoredObject { name, .. }| {
             format!("the object {name} is missing or damaged, so a message cannot be read; `angarium check store` finds all such messages")

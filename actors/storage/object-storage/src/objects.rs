@@ -41,7 +41,8 @@ use crate::{
     direct::DirectUploads,
 };
 
-/// An empty object that is written before all others. Without it the URL is wrong, and "not found" means nothing.
+/// The name of the marker: an empty object that is written before all others. If it is missing, the URL is wrong, and "not found"
+/// proves nothing.
 pub(crate) const MARKER: &str = "angarium";
 /// An empty object that is written and deleted as a test.
 const PROBE: &str = "angarium-test";
@@ -49,9 +50,9 @@ const PROBE: &str = "angarium-test";
 /// How often the bucket is tried during an outage.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What one reader prefetches at once. Half of the smallest cache holds twice as much.
+/// The most bytes that one reader prefetches at once. Half of the smallest cache holds twice as much.
 const PREFETCH_BYTES: u64 = 8 << 20;
-/// Readers that prefetch at the same time. Further ones download one object after the other.
+/// The most readers that prefetch at the same time. Further readers download one object after the other.
 const MAX_PREFETCHES: usize = 4;
 
 /// The bucket of a store.
@@ -66,10 +67,10 @@ pub struct S3Bucket {
     runtime: Handle,
     reads: Semaphore,
     prefetches: Semaphore,
-    /// Why reads fail at once.
+    /// The error of the current outage, while reads fail at once (an open circuit breaker).
     pub(crate) outage: watch::Sender<Option<BucketError>>,
     failure: Mutex<Option<String>>,
-    /// The thread ends when this is dropped.
+    /// The bucket's thread ends when this sender is dropped.
     _stop: oneshot::Sender<()>,
 }
 
@@ -77,7 +78,7 @@ impl S3Bucket {
     /// The bucket of a configuration, if it has one. The bucket need not be reachable.
     ///
     /// # Errors
-    /// When the authorities cannot be read.
+    /// Fails if the certificate authorities cannot be read.
     pub fn open(config: &Config) -> io::Result<Option<Self>> {
         let Some(url) = &config.bucket.url else {
             return Ok(None);
@@ -143,7 +144,7 @@ impl S3Bucket {
         result.map_err(unavailable)?.inspect_err(count_failure)
     }
 
-    /// The same for a caller that blocks. The requests start at once; the returned closure waits for them.
+    /// Like [`Self::run`], for a caller that blocks. The requests start at once; the returned closure waits for them.
     fn start<T: Send + 'static, F>(&self, requests: F) -> impl FnOnce() -> Result<T, BucketError> + use<T, F>
     where
         F: Future<Output = Result<T, BucketError>> + Send + 'static,
@@ -165,7 +166,7 @@ impl S3Bucket {
         Arc::new(self.client.patient())
     }
 
-    /// Makes requests for such a job. Blocks.
+    /// Makes requests for a backup, a restore or a check, with the patient client. Blocks.
     pub(crate) fn wait_for<T: Send + 'static, F>(
         &self,
         requests: impl FnOnce(Arc<S3Client>) -> F,
@@ -264,13 +265,13 @@ impl Bucket for S3Bucket {
             bytes += object.octets;
             bytes <= PREFETCH_BYTES
         }));
-        // Together they count as one read that waits.
+        // All objects of a prefetch together count as one read that waits.
         let (Some((first, others)), Ok(_read)) = (wanted.split_first(), self.reads.try_acquire()) else {
             return;
         };
 
         wait_outside(|| {
-            // The first one alone, so that a bucket that is down does not get all these requests.
+            // Download the first object alone, so that a bucket that is down does not get all these requests.
             if self.fetch(first, first.name.first, true).is_ok() {
                 for loaded in self.download_with(&self.client, others).into_iter().flatten() {
                     self.keep(loaded.record(), &loaded.chunks().unwrap_or_default());
@@ -320,7 +321,8 @@ pub(crate) async fn check_marker(client: Arc<S3Client>, is_new: bool) -> Result<
     }
 }
 
-/// Finds a wrong key or a missing bucket long before the first mail is old enough to be moved.
+/// Writes and deletes a test object. This finds a wrong key or a missing bucket long before the first mail is old enough to be
+/// moved.
 pub(crate) async fn check_writable(client: Arc<S3Client>) -> Result<(), BucketError> {
     client.put(PROBE, Bytes::new(), now()).await?;
     client.delete(PROBE).await
@@ -362,7 +364,8 @@ pub(crate) async fn delete(client: Arc<S3Client>, name: ObjectName) -> Result<()
     Ok(())
 }
 
-/// `None` for all that a store with this prefix would not have written, such as the objects below a longer prefix.
+/// Parses the name of an object. `None` for any name that a store with this prefix would not have written, such as the objects
+/// below a longer prefix.
 pub(crate) fn parse_name(text: &str) -> Option<ObjectName> {
     let (tenant, rest) = text.split_once('/')?;
     let mut parts = rest.split('-');

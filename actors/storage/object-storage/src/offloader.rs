@@ -22,16 +22,16 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(15 * 60);
 
 /// Messages to the offloader.
 pub enum Msg {
-    /// Sent by its timer: take the next step.
+    /// Sent by the offloader's timer: take the next step.
     Step,
     /// The step has ended.
     Ended(Option<MovableSearch>, Result<Option<u64>, Problem>),
 }
 
-/// The offloader.
+/// The actor that moves old message data to the bucket, and deletes unused objects.
 pub struct Offloader;
 
-/// Its state.
+/// The state of the [`Offloader`].
 pub struct State {
     node: Node,
     search: Option<MovableSearch>,

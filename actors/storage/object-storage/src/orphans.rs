@@ -32,7 +32,7 @@ use crate::{
 /// The objects below `bucket.url` that no record names.
 #[derive(Default)]
 pub struct Orphans {
-    /// Their names and sizes.
+    /// The names and sizes of the orphans.
     pub(crate) objects: Vec<(ObjectName, u64)>,
     other_claims: Vec<String>,
     /// Whether another store has used the same prefix.
@@ -62,7 +62,7 @@ impl Orphans {
         }
         let location = bucket.wait_for(|client| async move { client.locate(MARKER).await })?;
 
-        // These may be listed, and then deleted and forgotten before the search ends.
+        // Remember the pending and unused objects first: they may be listed, and then deleted and forgotten before the search ends.
         let known_before = pending_or_unused(&store.snapshot())?;
         let mut has_own_claim = false;
         let mut token: Option<String> = None;
@@ -222,7 +222,7 @@ impl Operation for BucketClean {
 
         if !self.including_other_stores {
             if orphans.has_upload_since(context.started) {
-                // With a claim for the copy, the refusal outlasts a restart.
+                // Leave a claim for the store's copy, so that the refusal outlasts a restart.
                 if !call.is_dry_run {
                     S3Bucket::of(&context.store)?.run(note_earlier_store).await?;
                 }

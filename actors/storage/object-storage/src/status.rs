@@ -27,7 +27,7 @@ pub struct BucketReport {
     pub problem: Option<String>,
     /// Objects with message data.
     objects: u64,
-    /// Their size.
+    /// The total size of the objects with message data.
     size: Octets,
     /// Uploads that are running or have failed in the last hour, up to 10,000.
     unfinished: usize,

@@ -25,16 +25,16 @@ use crate::{
     objects::{self, S3Bucket},
 };
 
-/// After this time an upload cannot arrive any more: its signature has been invalid for long.
+/// After this time an upload cannot arrive any more: its signature has long expired.
 pub(crate) const ABANDON_AFTER: Duration = Duration::from_hours(1);
-/// Objects that one step moves side by side. A step takes three round trips to the bucket, however many they are.
+/// The most objects that one step moves in parallel. A step takes three round trips to the bucket, however many objects it has.
 const STEP_OBJECTS: usize = 192;
-/// Objects that one step deletes. This is more than it uploads, so that failed uploads do not accumulate.
+/// The most objects that one step deletes. This is more than it uploads, so that failed uploads do not accumulate.
 const MAX_DELETED: usize = 256;
-/// A step takes no further object when it has this many octets.
+/// A step takes no further object when it has this many bytes.
 const STEP_OCTETS: u64 = 16 << 20;
 
-/// Takes a step, which continues the search if there is one. Returns the octets that it has moved if there is more to do.
+/// Takes a step, which continues the search if there is one. Returns the bytes that it has moved if there is more to do.
 pub(crate) async fn step(
     node: &Node,
     config: &Config,
@@ -78,7 +78,7 @@ pub(crate) async fn step(
 async fn retry_lost_object(node: &Node, bucket: &S3Bucket) {
     let lost = Arc::clone(&bucket.client.lost);
 
-    // After any failure the alert stays, which is right.
+    // Any failure is ignored: the object is then still lost, and the alert rightly stays.
     if let Ok(Some(object)) = node
         .try_read(move |store| lost.first_needed(&store.snapshot()))
         .await
@@ -176,7 +176,8 @@ async fn move_old(
     let objects;
     (objects, *search) = read.await?;
 
-    // The bucket is marked only for the first upload. Otherwise each node would mark its own URL, even a mistyped one.
+    // The marker and the claim are written only for the first upload. Otherwise each node would mark its own URL, even a mistyped
+    // one.
     if !objects.is_empty() && !bucket.is_claimed.load(Relaxed) {
         bucket.run(|client| claim.write(client)).await?;
         bucket.is_claimed.store(true, Relaxed);
@@ -193,7 +194,8 @@ async fn move_old(
     });
     let moved: Result<u64, Problem> = join_all(moves).await.into_iter().sum();
 
-    // The uploads share one line. On a slow one, a full step would run into `bucket.timeout` every time.
+    // Halve the number of parallel uploads after a failure. They share one network link, and on a slow link a full step would run
+    // into `bucket.timeout` every time.
     if moved.is_err() {
         bucket.upload_window.store(count.div_ceil(2), Relaxed);
     } else if count > 0 && begun.elapsed() < bucket.client.timeout / 4 {

@@ -20,7 +20,7 @@ const MAX_PAUSE: Duration = Duration::from_mins(1);
 #[derive(Default)]
 pub(crate) struct Throttle {
     state: Mutex<State>,
-    /// Is held by the request that starts next. This lock is fair, so requests start in their order.
+    /// This lock is held by the request that starts next. This lock is fair, so requests start in their order.
     next_in_line: tokio::sync::Mutex<()>,
     ended: Notify,
 }
@@ -35,7 +35,7 @@ struct State {
 struct Limit {
     at_once: usize,
     lowered: Instant,
-    /// Answers since `at_once` has changed.
+    /// The number of successful answers since `at_once` last changed.
     answers: usize,
 }
 

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use crate::LOG;
 
-/// Another name than that of a Raft cluster, from whose backup the store may come.
+/// The name of the authority's record. It differs from the name in a Raft cluster, from whose backup the store may come.
 const RECORD: &str = "shards";
 
 const PAUSE: Duration = Duration::from_millis(200);
@@ -29,7 +29,8 @@ pub(crate) async fn read(node: &Node) -> Result<Option<ClusterAuthority>, Proble
     }))
 }
 
-/// Waits until the store has an authority. Without one no node can reach another, so only an owner of the main shard can create it.
+/// Waits until the store has an authority. Without an authority no node can reach another, so only an owner of the main shard can
+/// create it.
 pub(crate) async fn read_or_create(
     node: &Node,
     shards: &Shards,

@@ -4,21 +4,21 @@ use std::time::Duration;
 
 use message::id::NodeId;
 
-/// How long a node waits for each one that should rather claim a free shard.
+/// How long a node waits before it claims a free shard, for each node that is a better candidate.
 const TURN: Duration = Duration::from_millis(300);
 
-/// No node waits longer, because those before it may all be dead.
+/// The most turns that a node waits, because the better candidates may all be dead.
 const MAX_TURNS: u32 = 2;
 
 /// A node that is fit to own the shard in question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Candidate {
-    /// How many shards it owns.
+    /// How many shards the node owns.
     pub(crate) owned: usize,
     pub(crate) number: NodeId,
 }
 
-/// How long a shard must be free before this node claims it. One that is not fit comes last, but is better than none.
+/// How long a shard must be free before this node claims it. A node that is not fit comes last, but is better than no owner.
 pub(crate) fn claim_delay(own: NodeId, candidates: &[Candidate]) -> Duration {
     let turns = match candidates.iter().find(|it| it.number == own) {
         Some(this) => MAX_TURNS.min(candidates.iter().filter(|other| *other < this).count() as u32),

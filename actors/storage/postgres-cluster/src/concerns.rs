@@ -12,7 +12,7 @@ use crate::{
     roster::{Member, NodeStage},
 };
 
-/// The nodes and the settings that a concern names.
+/// The most nodes, and the most settings, that a concern names.
 const MAX_LISTED: usize = 5;
 
 /// What needs attention as this node sees it, the most urgent first.
@@ -28,7 +28,7 @@ pub fn concerns(node: &SharedNode) -> Vec<ClusterConcern> {
         .collect()
 }
 
-/// One concern for all nodes: no node can tell which of them has the right settings.
+/// The concern about differing settings. There is one for all nodes, because no node can tell which of them has the right settings.
 fn of_settings(node: &SharedNode) -> Option<ClusterConcern> {
     let roster = node.roster();
     let mut nodes = Vec::new();
@@ -85,7 +85,7 @@ fn of_shard(node: &SharedNode, shard: usize) -> Option<ClusterConcern> {
     } else if let Some(reason) = &status.refusal
         && !node.reaches_owner(shard)
     {
-        // Without a leader nobody sends the alert `store`.
+        // The refusal is reported here, because without a leader nobody sends the alert `store`.
         (
             format!("The database of the shard {name} refuses changes"),
             format!("Reason: {reason}"),

@@ -16,14 +16,14 @@ use crate::{LOG, authority, format, node::SharedNode};
 
 const INTERVAL: Duration = Duration::from_millis(400);
 
-/// Between two rounds of the slow work, and after one has failed.
+/// The pause between two rounds of the slow clean-up work, and after a round has failed.
 const CHORE_INTERVAL: Duration = Duration::from_hours(1);
 const RETRY: Duration = Duration::from_secs(30);
 
 /// The first round waits until the shards have owners.
 const FIRST_CHORE: Duration = Duration::from_secs(5);
 
-/// No client takes so long for a message.
+/// An upload that is older than this counts as abandoned: no client takes that long for a message.
 const MAX_UPLOAD_TIME: Duration = Duration::from_hours(24);
 
 pub(crate) struct Tick;
@@ -32,7 +32,7 @@ pub(crate) struct Keeper;
 
 pub(crate) struct State {
     node: SharedNode,
-    /// Only on the leader.
+    /// Ends interrupted transactions and moves. It is set only on the leader.
     recovery: Option<Recovery>,
     _tasks: Tasks,
     timer: Timer,
@@ -100,7 +100,7 @@ async fn clean_up(node: SharedNode) {
     }
 }
 
-/// A new one costs less than keeping track of the old one's age.
+/// Issues a new certificate for this node, which costs less than keeping track of the old certificate's age.
 async fn renew_certificate(node: &SharedNode) -> Result<(), Problem> {
     let authority = authority::read(&node.node).await?;
     let authority = authority.ok_or_else(|| Problem::failed("the authority of the nodes is missing"))?;

@@ -75,7 +75,7 @@ impl Actor for Monitor {
 
 async fn report(node: SharedNode) {
     if let Err(why) = node.exchange_reports().await {
-        // The follower of the main shard reports an outage.
+        // Only logged at `debug`, because the follower of the main shard reports an outage.
         tracing::debug!(target: LOG, %why, "cannot report to the other nodes");
     }
 }

@@ -45,10 +45,10 @@ use crate::{
 /// The service that carries batches and entries.
 pub(crate) const SERVICE: &str = "shards";
 
-/// A node is not fit for a shard whose database has not answered it for so long.
+/// A node is not fit for a shard whose database has not answered it for this long.
 const UNFIT_AFTER: Duration = Duration::from_secs(2);
 
-/// No connections are kept to a node that has been silent for so long.
+/// No connections are kept to a node that has been silent for this long.
 const DISCONNECT_AFTER: Duration = Duration::from_secs(30);
 
 /// How long a node that stops waits for others to take its shards. The leader first ends its deliveries.
@@ -60,7 +60,7 @@ pub struct SharedNode(pub(crate) Arc<NodeParts>);
 
 /// What a [`SharedNode`] consists of.
 pub struct NodeParts {
-    /// Its `cluster` is not set, which would be a cycle of references.
+    /// The shared parts of the process. The field `cluster` is not set, because that would be a reference cycle.
     pub(crate) node: Node,
     pub(crate) shards: Shards,
     pub(crate) peers: PeerNetwork,
@@ -111,12 +111,12 @@ impl SharedNode {
         &self.shards
     }
 
-    /// Follows a reload.
+    /// Applies the store's options after a reload.
     pub fn configure(&self, options: &Options) {
         self.shards.configure(options);
     }
 
-    /// Whether this node has the lowest number of those that it hears from. That chooses one of them without a database.
+    /// Whether this node has the lowest number of those that it hears from. This picks one node even when no database is available.
     #[must_use]
     pub fn is_first_reachable(&self) -> bool {
         let roster = self.roster();
@@ -142,7 +142,7 @@ impl SharedNode {
             .count();
         let hears_half = 2 * (heard + 1) > others.len();
 
-        // Of two halves, only that with the leader serves clients.
+        // After a network partition into two halves, only the half with the leader serves clients.
         let is_connected = hears_half && (shard == MAIN || self.led_at.lock().elapsed() < UNFIT_AFTER);
         let status = self.shards.status(shard);
         let has_database = status.outage.is_none() && status.silent_for < UNFIT_AFTER;
@@ -166,7 +166,8 @@ impl SharedNode {
         names
     }
 
-    /// The nodes that are fit to own a shard. A dead one must not get a shard, so those that are late with their report are left out.
+    /// The nodes that are fit to own a shard. A dead node must not get a shard, so nodes that are late with their report are left
+    /// out.
     pub(crate) fn candidates(&self, shard: usize) -> Vec<Candidate> {
         let name = self.shards.name(shard);
         let roster = self.roster();
@@ -223,7 +224,7 @@ impl SharedNode {
             silent_for: Duration::ZERO,
         };
 
-        // Not on the pool for reads, where sessions could delay it.
+        // Report outside the pool for reads, where sessions could cause a delay.
         let store = self.node.store.clone();
         let rows = blocking(move || Ok::<_, Problem>(main_database(&store)?.report(&own)?)).await?;
         if rows
@@ -296,7 +297,7 @@ impl SharedNode {
     }
 
     fn publish_share(&self, state: &NodeState) {
-        // The reports are out of date while this node cannot read them, so it also goes by what it sees itself.
+        // The reports are out of date while this node cannot read them, so the node also uses its own observations.
         let mut workers = workers(&self.roster(), state.leader);
         workers.retain(|worker| {
             if *worker == self.number() {
@@ -311,7 +312,7 @@ impl SharedNode {
             .send_if_modified(|share| std::mem::replace(share, new) != *share);
     }
 
-    /// The first step of a graceful shutdown: passes its shards on, as far as other nodes can take them.
+    /// The first step of a graceful shutdown: passes this node's shards on, as far as other nodes can take them.
     pub async fn begin_shutdown(&self) {
         *self.stage.lock() = NodeStage::Stopping;
 
@@ -323,7 +324,7 @@ impl SharedNode {
         }
     }
 
-    /// The last step, after the actors have ended and before the store is closed.
+    /// The last step of a shutdown, after the actors have ended and before the store is closed.
     pub async fn shutdown(&self) {
         *self.stage.lock() = NodeStage::Stopped;
         if !matches!(

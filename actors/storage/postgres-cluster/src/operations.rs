@@ -52,9 +52,9 @@ struct ShardRow {
     state: &'static str,
     /// Null while the database of the shard main is unavailable.
     tenants: Option<usize>,
-    /// Of its tables and indexes, without the messages in the bucket.
+    /// The size of the shard's tables and indexes, without the messages in the bucket.
     size: Option<Octets>,
-    /// It grows with each change of the owner.
+    /// The shard's epoch, which grows with each change of the owner.
     epoch: u64,
 }
 
@@ -117,7 +117,7 @@ fn problems(node: &SharedNode) -> Vec<String> {
     problems
 }
 
-/// Blocks. It is needed most while a database is down, so what cannot be read is left out.
+/// The rows of `shard list`. The list is needed most while a database is down, so what cannot be read is left out. Blocks.
 fn shard_rows(node: &SharedNode) -> Vec<ShardRow> {
     let shards = &node.shards;
     let is_down = |shard| {
@@ -197,7 +197,7 @@ pub struct PlacedTenant {
     tenant: String,
     accounts: u32,
     messages: u64,
-    /// Of its messages, wherever their data is.
+    /// The size of the tenant's messages, wherever their data is.
     size: Octets,
     /// The shard to which it is being moved.
     moving_to: Option<String>,
@@ -256,9 +256,9 @@ pub struct TenantMove {
 /// A tenant that has moved.
 #[derive(Serialize, JsonSchema)]
 pub struct TenantMoved {
-    /// Those that were copied. The old ones are deleted in the background.
+    /// The number of records that were copied. The old records are deleted in the background.
     records: u64,
-    /// How long its changes waited.
+    /// How long the tenant's changes waited.
     held: Milliseconds,
 }
 

@@ -6,7 +6,7 @@ use message::id::{Id, NodeId};
 use postgres_engine::NodeRow;
 use serde::{Deserialize, Serialize};
 
-/// A node that has not reported for so long is taken for dead.
+/// A node that has not reported for this long is taken for dead.
 const SILENCE_LIMIT: Duration = Duration::from_secs(4);
 
 /// What a node says of itself. It is JSON, so that versions understand each other.
@@ -15,16 +15,16 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(4);
 pub(crate) struct Report {
     pub(crate) hostname: String,
     pub(crate) version: String,
-    /// The newest that it reads. Versions before format 5 leave it out.
+    /// The newest store format that the node can read. Versions before format 5 leave it out.
     pub(crate) store_format: u32,
-    /// The newest format of records and commands that it knows. Versions before level 10 leave it out.
+    /// The newest format of records and commands that the node knows. Versions before level 10 leave it out.
     pub(crate) format_level: u32,
     pub(crate) stage: NodeStage,
     /// Older ids with the number of this node were made by earlier processes.
     pub(crate) first_id: Option<Id>,
-    /// Those for which it is configured.
+    /// The names of the shards for which the node is configured.
     pub(crate) shards: Vec<String>,
-    /// Those that it could own: their databases answer, and the other nodes can reach it.
+    /// The shards that the node could own: their databases answer, and the other nodes can reach the node.
     pub(crate) fit_for: Vec<String>,
     pub(crate) has_subscribers: bool,
     /// The shards for whose tenants the node can deliver mail. `None` in versions in which only the leader delivers.
@@ -47,7 +47,7 @@ pub(crate) enum NodeStage {
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
     pub(crate) number: NodeId,
-    /// Its host name; or its address, if several nodes have that name.
+    /// The node's host name; or its address, if several nodes have that name.
     pub(crate) name: String,
     pub(crate) address: SocketAddr,
     pub(crate) silent_for: Duration,

@@ -22,10 +22,11 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 /// The pause between two calls of [`ask_other_nodes`].
 pub(crate) const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Members of a Raft cluster do not share this setting, because they have no shards.
+/// A further setting that must be equal on all nodes here. Members of a Raft cluster do not share this setting, because they have
+/// no shards.
 const PLACEMENT: &str = "store.placement";
 
-/// Each node sets this for itself, but all need the same bucket.
+/// The setting for the bucket. Each node sets it for itself, but all need the same bucket.
 const BUCKET: &str = "bucket.url";
 
 /// The settings that must be equal on all nodes, whether they were set or have their default.
@@ -38,7 +39,7 @@ struct Digests {
 /// What a node knows of its own settings and of those of the others.
 pub(crate) struct NodeSettings {
     own: Mutex<Arc<Digests>>,
-    /// By the digest in the reports.
+    /// The digests of other nodes' settings, by the overall digest in their reports.
     others: Mutex<HashMap<u64, Digests>>,
 }
 
@@ -154,7 +155,7 @@ pub(crate) async fn ask_other_nodes(node: SharedNode) {
             .await
         {
             Ok(digests) => drop(node.settings.others.lock().insert(digests.of_all, digests)),
-            // A node that does not answer is a concern of its own.
+            // Only logged at `debug`, because a node that does not answer is reported as a separate concern.
             Err(error) => {
                 tracing::debug!(target: LOG, %error, "cannot compare the settings with another node")
             }

@@ -1,8 +1,8 @@
-//! The actor of a shard. Every node has one for each shard. It claims the shard when that is free, commits the changes of all nodes
-//! while it owns it, and releases it if another node should.
+//! The actor of a shard. Every node has one for each shard. The actor claims the shard when the shard is free, commits the changes
+//! of all nodes while it is the owner, and releases the shard if another node should own it.
 //!
-//! Supervised by `/cluster/shards` (permanent). When it dies, its lock ends, and any node claims the shard. No answer is lost: they are
-//! in the log.
+//! Supervised by `/cluster/shards` (permanent). When it dies, its lock ends, and any node claims the shard. No answer to a command
+//! is lost, because the answers are in the log.
 
 use std::{sync::atomic::Ordering::SeqCst, time::Duration};
 
@@ -17,7 +17,7 @@ use crate::{
     node::SharedNode,
 };
 
-/// How often a node that does not own the shard looks whether it is free, and an owner whether it should release it.
+/// How often a node checks whether the shard is free, or, if it is the owner, whether it should release the shard.
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// The wait after a claim has failed, and after a release, in which the next owner takes over.
@@ -37,7 +37,7 @@ pub(crate) struct State {
     tenure: Option<Tenure>,
     /// Before the main shard is released, a task waits here for the leader's deliveries, which need further commits.
     handover: Tasks,
-    /// `None` once the actor drains.
+    /// The timer for the next step; `None` once the actor is shutting down.
     timer: Option<Timer>,
 }
 
@@ -74,7 +74,7 @@ impl Actor for ShardActor {
             Some(tenure) => state.commit(tenure).await,
             None => state.claim(ctx).await,
         };
-        // A timer would add a millisecond to each commit.
+        // Without a pause, send the next step directly: a timer would add a millisecond to each commit.
         if !pause.is_zero() || ctx.address().cast(Step).is_err() {
             state.timer = Some(ctx.after(pause, Step));
         }
@@ -96,7 +96,7 @@ impl Actor for ShardActor {
 }
 
 impl State {
-    /// Returns the pause before the next step.
+    /// Claims the shard if it is free and it is this node's turn. Returns the pause before the next step.
     async fn claim(&mut self, ctx: &Context<Step>) -> Duration {
         let (node, shard) = (&self.node, self.shard);
         let status = node.shards.status(shard);
@@ -109,7 +109,7 @@ impl State {
         let owner = match node.shards.claim_with_tasks(shard, ctx.tasks()).await {
             Ok(Some(owner)) => owner,
             Ok(None) => return INTERVAL,
-            // A refusal is logged once, and may last for hours.
+            // This error is not logged: a refusal is logged once elsewhere, and may last for hours.
             Err(_) if node.shards.status(shard).refusal.is_some() => return PAUSE,
             Err(why) => {
                 tracing::warn!(target: LOG, shard = name, %why, "cannot take over the shard");
@@ -131,7 +131,7 @@ impl State {
         Duration::ZERO
     }
 
-    /// Returns the pause before the next step.
+    /// Commits the waiting changes as the shard's owner. Returns the pause before the next step.
     async fn commit(&mut self, mut tenure: Tenure) -> Duration {
         let name = self.node.shards.name(self.shard);
         if let Err(why) = tenure.owner.step().await {
@@ -168,7 +168,8 @@ impl State {
         should_release(self.node.number(), &self.node.candidates(self.shard), is_spare)
     }
 
-    /// The next leader must not send a message that this one is just completing.
+    /// Ends the leader's deliveries before the main shard is released, so that the next leader does not send a message that this
+    /// leader is just completing.
     fn begin_handover(&mut self) {
         if self.shard != MAIN {
             return;

@@ -30,7 +30,7 @@ use crate::{
 /// Enters this node in the main shard, begins to follow all shards, and listens for the other nodes.
 ///
 /// # Errors
-/// When the node must not start.
+/// Fails with the reason why the node must not start.
 pub async fn start(mut node: Node, config: &Config) -> Result<SharedNode, Problem> {
     let (listener, address) = bind(config).await?;
     let process = rand::random();
@@ -76,7 +76,7 @@ pub async fn start(mut node: Node, config: &Config) -> Result<SharedNode, Proble
     Ok(this)
 }
 
-/// Returns the socket, and the address at which the others reach it. Port 0 stands for that of the socket.
+/// Returns the socket, and the address at which the others reach it. Port 0 in the address is replaced by the socket's port.
 async fn bind(config: &Config) -> Result<(TcpListener, SocketAddr), Problem> {
     let address = config.cluster.address;
     let mut address = address.ok_or_else(|| Problem::failed("cluster.address is not set"))?;
@@ -92,7 +92,7 @@ async fn bind(config: &Config) -> Result<(TcpListener, SocketAddr), Problem> {
 }
 
 fn answer_peers(peers: &PeerNetwork, shards: &Shards) {
-    // The reports are in the database.
+    // Heartbeats carry no report here, because the reports are in the database.
     peers.on_heartbeat(Bytes::new);
 
     let shards = shards.clone();

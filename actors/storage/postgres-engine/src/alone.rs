@@ -29,7 +29,8 @@ use crate::{
     writer::{EpochWriter, HEARTBEAT, Status, require_writable},
 };
 
-/// These are longer than for a shard, because a takeover by a spare ends this process.
+/// The database's timeouts for the writer's session. They are longer than for a shard, because a takeover by a spare ends this
+/// process.
 const TIMEOUTS: &str = "SET idle_session_timeout = '4s'; SET tcp_user_timeout = '10s'";
 
 const TAKEN_OVER: &str = "another process has taken over the database, or it was restored to an earlier time";
@@ -82,7 +83,7 @@ impl SoleOwner {
         Ok(owner)
     }
 
-    /// Notices outages and their ends while nothing is written. Returns when the sender is dropped.
+    /// Notices when an outage begins or ends while nothing is written. Returns when the sender is dropped.
     pub(crate) fn watch(&self, stop: &Receiver<()>) {
         while stop.recv_timeout(HEARTBEAT) == Err(RecvTimeoutError::Timeout) {
             // A failure is in the status and in the log.
@@ -108,7 +109,7 @@ impl SoleOwner {
         }
     }
 
-    /// Returns only when the result is known, or the store is closed.
+    /// Commits writes. Returns only when the result is known, or the store is closed.
     pub(crate) fn commit(&self, writes: SortedWrites) -> Result<(), StoreError> {
         self.status.check()?;
         let mut state = self.state.lock();
@@ -168,7 +169,7 @@ impl SoleOwner {
         let confirmed = self.status.commits.load(SeqCst);
         let mut is_readable = false;
         let claimed = EpochWriter::claim(&self.connector, self.cache_bytes, async |connection| {
-            // A new owner would keep the lock for ever.
+            // Check the owner before waiting for the lock, because a new owner would keep the lock for ever.
             let sql = "SELECT commits >= $2 FROM shard WHERE owner = $1";
             let Some(shard) = connection.query(sql, &[&self.process, &confirmed]).await?.pop() else {
                 return Ok(None);
@@ -252,7 +253,7 @@ impl SoleOwner {
     }
 }
 
-/// Keeps spares, commands and nodes with `cluster.address` out.
+/// Takes the database's locks, which keep spare servers, commands and nodes with `cluster.address` out.
 async fn lock(connection: &Connection) -> Result<(), DatabaseError> {
     connection.execute(TIMEOUTS).await?;
     lock_presence(connection, Sharing::Alone).await?;

@@ -1,4 +1,4 @@
-//! The write-through cache of the committer. It also knows keys that are absent, and is valid because no other process writes.
+//! The write-through cache of the committer. It also caches that keys are absent, and is valid because no other process writes.
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -7,10 +7,10 @@ use store::{engine::Write, key::Key};
 
 use crate::DatabaseError;
 
-/// What an entry takes besides its key and value.
+/// The memory in bytes that a cache entry takes besides its key and value.
 const ENTRY_BYTES: u64 = 160;
 
-/// The share of records that are used again and again. The rest keeps new mail until it is delivered.
+/// The share of the cache for records that are used repeatedly. The rest keeps new mail until it is delivered.
 const HOT_SHARE: f64 = 0.5;
 
 pub(crate) struct RecordCache(Mutex<Cache<Key, Option<Bytes>, Size>>);

@@ -15,7 +15,7 @@ pub struct StoreCheck {
     shards: Vec<String>,
     /// The id of the store, once the main shard has given it.
     cluster: Option<String>,
-    /// The further shards that the main one lists.
+    /// The further shards that the main shard lists.
     known_shards: Vec<String>,
 }
 
@@ -33,7 +33,8 @@ impl StoreCheck {
     /// Checks the database of a shard, and returns warnings. Blocks.
     ///
     /// # Errors
-    /// [`DatabaseError::Unsuitable`] if no server could start on it. Other errors mean that it is not checked.
+    /// Fails with [`DatabaseError::Unsuitable`] if no server could start on the database. Any other error means that the database
+    /// could not be checked.
     pub fn check(&mut self, shard: &str, options: PostgresOptions) -> Result<Vec<String>, DatabaseError> {
         let url = (options.url)().map_err(DatabaseError::Unusable)?;
         DatabaseUrl::parse(&url).map_err(as_unsuitable)?;
@@ -112,7 +113,8 @@ impl StoreCheck {
     }
 }
 
-/// A refused login may be due to who runs the check, and where. A malformed URL, and what is found after the login, is not.
+/// Marks an error as one that would stop any server. That is so for a malformed URL, and for what is found after the login; a
+/// refused login may depend on who runs the check, and where.
 fn as_unsuitable(error: DatabaseError) -> DatabaseError {
     match error {
         DatabaseError::Unusable(reason) | DatabaseError::Refused(reason) => DatabaseError::Unsuitable(reason),

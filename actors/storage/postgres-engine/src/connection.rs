@@ -23,8 +23,9 @@ use crate::{
     url::{DatabaseUrl, Host},
 };
 
-/// These override what the administrator has set for the role or the database. Every statement should use the primary key, also
-/// one that was planned while its table was empty. Not every version has all of the timeouts.
+/// The settings of each database session. They override what the administrator has set for the role or the database. Every
+/// statement should use the primary key, also one that was planned while its table was empty. Not every version has all of the
+/// timeouts.
 ///
 /// `default_transaction_read_only` is left alone: providers set it to keep a disk from filling up.
 const SESSION_SETTINGS: &str = "
@@ -46,18 +47,18 @@ const SESSION_SETTINGS: &str = "
     SET tcp_keepalives_idle = 60;
     SET tcp_keepalives_interval = 10";
 
-/// The savepoint lets a failed read be repeated in the same snapshot.
+/// Begins a snapshot. The savepoint lets a failed read be retried in the same snapshot.
 pub(crate) const BEGIN_SNAPSHOT: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SAVEPOINT reading";
 const RESUME_SNAPSHOT: &str = "ROLLBACK TO SAVEPOINT reading";
 
-/// The pauses before a statement is repeated, in milliseconds. They are far below the silence that costs a writer its lock.
+/// The pauses before a statement is retried, in milliseconds. They are far below the silence that costs a writer its lock.
 const RETRY_PAUSES: [u64; 4] = [10, 30, 100, 300];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Any,
-    /// Readers are many, and follow a connection of the other kind. So they skip the test for a pooler, which needs a second
-    /// session, and do not look for a writable host.
+    /// A connection for reads. There are many, and they are opened after a fully checked connection. So they skip the test for a
+    /// pooler, which needs a second session, and do not look for a writable host.
     Reading,
 }
 
@@ -67,7 +68,7 @@ pub(crate) struct Connector {
     last_host: Mutex<Option<Host>>,
     pub(crate) timeout: Duration,
     pub(crate) runtime: Handle,
-    /// The thread ends when this is dropped.
+    /// The connector's thread ends when this sender is dropped.
     _stop: oneshot::Sender<()>,
 }
 
@@ -164,9 +165,10 @@ impl Connector {
 }
 
 impl Connection {
-    /// Runs a statement, which is prepared at its first use. It is repeated after an error that has undone it and passes by itself.
+    /// Runs a statement, which is prepared at its first use. The statement is retried after a temporary error that has rolled it
+    /// back.
     ///
-    /// A `COMMIT` must not be pipelined behind the statement, or the repetition would run outside of its transaction.
+    /// A `COMMIT` must not be pipelined behind the statement, or the retry would run outside of its transaction.
     pub(crate) async fn query(
         &self,
         sql: &str,

@@ -15,7 +15,7 @@ pub enum DatabaseError {
     /// There was no answer, so a write may have been committed.
     #[error("{0}")]
     Unreachable(String),
-    /// It has refused a statement, which has changed nothing.
+    /// The database has refused a statement, which has changed nothing.
     #[error("{0}")]
     Refused(String),
     /// Another connection has the lock.
@@ -71,7 +71,7 @@ impl From<tokio_postgres::Error> for DatabaseError {
     }
 }
 
-/// A stream reports a refused certificate or method of authentication as an error of I/O.
+/// Extracts a refusal from an I/O error: a stream reports a refused certificate or method of authentication as an error of I/O.
 fn refusal_in(error: &io::Error) -> Option<DatabaseError> {
     let cause = error.get_ref()?;
     if cause.is::<rustls::Error>() {
@@ -80,7 +80,7 @@ fn refusal_in(error: &io::Error) -> Option<DatabaseError> {
     cause.downcast_ref::<DatabaseError>().cloned()
 }
 
-/// The codes are those of appendix A of PostgreSQL's manual.
+/// Classifies an error by its SQLSTATE. The codes are those of appendix A of PostgreSQL's manual.
 fn classify(severity: Option<Severity>, code: &str, message: String) -> DatabaseError {
     match (severity, code) {
         // A proxy reports a lost connection or a shutdown as a mere error, although the statement may have been committed.

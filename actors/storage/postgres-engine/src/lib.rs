@@ -3,8 +3,8 @@
 //! The engine belongs to the process, like the store. The `writer` has the one connection that writes, and with it the lock of the
 //! database. A `snapshot` is a transaction on a connection of the `readers`.
 //!
-//! Both modes write and read with these. They differ in who claims the next writer: with a [`PostgresEngine`] the process `alone`,
-//! and with a [`SharedDatabase`] any of the nodes that use it as a shard.
+//! There are two modes, which both use the writer and the readers. They differ in who claims the next writer: with a
+//! [`PostgresEngine`] the process `alone`, and with a [`SharedDatabase`] any of the nodes that use it as a shard.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -55,12 +55,12 @@ pub use self::{
     shared::{NodeRow, SharedDatabase},
 };
 
-/// Gives the URL. It is asked for each new connection, because the password may change.
+/// A function that returns the database's URL. It is called for each new connection, because the password may change.
 pub type UrlSource = Box<dyn Fn() -> Result<String, String> + Send + Sync>;
 
 /// How the database is used.
 pub struct PostgresOptions {
-    /// As libpq takes it.
+    /// The database's URL or connection string, as libpq takes it.
     pub url: UrlSource,
     /// The most connections for reads. Writes take one more.
     pub readers: usize,
@@ -82,7 +82,8 @@ impl PostgresEngine {
     /// Locks the database, and creates or migrates its schema. Blocks.
     ///
     /// # Errors
-    /// Also if another process has the lock, or the database does not sync its commits.
+    /// Fails if the database cannot be used. That includes another process having the lock, and a database that does not sync its
+    /// commits.
     pub fn open(options: PostgresOptions) -> Result<Self, DatabaseError> {
         let connector = Arc::new(Connector::new(options.url, options.timeout)?);
         let owner = Arc::new(SoleOwner::take_over(Arc::clone(&connector), options.cache_bytes)?);
@@ -112,7 +113,7 @@ impl PostgresEngine {
     /// Checks that this version can use the database, without locking or changing it. Blocks.
     ///
     /// # Errors
-    /// If it cannot, or the database does not answer.
+    /// Fails if this version cannot use the database, or the database does not answer.
     pub fn check(options: PostgresOptions) -> Result<(), DatabaseError> {
         let connector = Connector::new(options.url, options.timeout)?;
         connector.wait(async {
@@ -140,7 +141,8 @@ impl Engine for PostgresEngine {
         self.readers.query(async |connection| connection.get(key).await)
     }
 
-    /// Every group is synced. Otherwise a failover could lose chunks, and a later command accept their message.
+    /// Commits a group of writes. Every group is synced. Otherwise a failover could lose chunks, and a later command accept their
+    /// message.
     fn write(&self, group: Group) -> Result<(), StoreError> {
         self.owner.commit(BTreeMap::from_iter(group.writes))
     }

@@ -7,22 +7,22 @@ use tokio_postgres::error::SqlState;
 
 use crate::{DatabaseError, connection::Connection};
 
-/// That of the one connection that may commit. The number is "angarium" in ASCII.
+/// The id of the advisory lock of the one connection that may commit. The number is "angarium" in ASCII.
 pub(crate) const WRITER: &str = "x'616e67617269756d'::bigint";
 
-/// That of each process that uses the database.
+/// The id of the advisory lock that every process takes while it uses the database.
 const PRESENCE: &str = "x'616e67617269756e'::bigint";
 
-/// How long a lock is waited for, whose connection may just be ending.
+/// How long to wait for a lock, because the connection that holds it may just be ending.
 const WAIT: Duration = Duration::from_secs(1);
 const ATTEMPTS: u32 = 20;
 
 /// Whether a process lets others use its databases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sharing {
-    /// It has them to itself.
+    /// The process has its databases to itself.
     Alone,
-    /// It is one of the nodes that serve them together.
+    /// The process is one of several nodes that serve the databases together.
     WithNodes,
 }
 
@@ -35,7 +35,8 @@ pub(crate) async fn lock_writer(connection: &Connection) -> Result<(), DatabaseE
     }
 }
 
-/// It does not wait in the database, where a process that wants to be alone would keep further nodes out.
+/// Takes the presence lock. It does not wait in the database's lock queue, where a process that wants to be alone would keep
+/// further nodes out.
 pub(crate) async fn lock_presence(connection: &Connection, sharing: Sharing) -> Result<(), DatabaseError> {
     let sql = match sharing {
         Sharing::Alone => format!("SELECT WHERE pg_try_advisory_lock({PRESENCE})"),

@@ -21,7 +21,7 @@ pub fn read_only_snapshot(options: PostgresOptions) -> Result<Box<dyn Snapshot>,
             return Err(DatabaseError::unusable("it has no store of this version"));
         }
 
-        // The tenants of the other shards would seem to be erased.
+        // Refuse a store with several shards: the tenants of the other shards would seem to be erased.
         let sql = "SELECT FROM shard WHERE cardinality(other_shards) > 0 OR name <> 'main'";
         if !connection.query(sql, &[]).await?.is_empty() {
             return Err(DatabaseError::unusable("it is one of several shards"));

@@ -16,7 +16,7 @@ use crate::{
     writer::Status,
 };
 
-/// Ends the snapshots of a frozen node, which would delay vacuum for ever.
+/// The session settings of readers. The timeout ends the snapshots of a frozen node, which would delay vacuum for ever.
 const READER_SETTINGS: &str = "SET idle_in_transaction_session_timeout = '15min'";
 
 /// The pause after the database has turned a new connection away.
@@ -45,7 +45,7 @@ impl Manager for ReaderManager {
         let connection = self.connector.connect_reader().await?;
         connection.execute(READER_SETTINGS).await?;
 
-        // Without this, the server would go on with a query that nobody waits for.
+        // Without a statement timeout, the server would go on with a query that nobody waits for.
         let limit = self.connector.timeout.as_millis();
         connection
             .execute(&format!("SET statement_timeout = {limit}"))
@@ -96,7 +96,8 @@ impl Readers {
         let result = connector.wait(async {
             loop {
                 match self.0.get().await {
-                    // A database at its limit of connections takes no new one, but one of ours will return to the pool.
+                    // A database at its limit of connections accepts no new connection, so wait for one of ours to return to the
+                    // pool.
                     Err(PoolError::Backend(error))
                         if error.is_temporary() && self.0.status().size > 0 && status.check().is_ok() =>
                     {
@@ -150,7 +151,7 @@ impl Readers {
         self.query_on(self.take()?, query)
     }
 
-    /// After a failure the connection is closed, because its state is not known.
+    /// Runs a query on a given connection. After a failure the connection is closed, because its state is not known.
     pub(crate) fn query_on<T>(
         &self,
         reader: Reader,
@@ -165,7 +166,7 @@ impl Readers {
         }
     }
 
-    /// Does not wait. The connection returns to the pool when its transaction has ended.
+    /// Ends a reader's transaction without waiting for it. The connection returns to the pool when its transaction has ended.
     pub(crate) fn end_transaction(&self, reader: Reader) {
         let connector = &self.0.manager().connector;
         let limit = connector.timeout;

@@ -8,10 +8,10 @@ use store::{
 };
 
 const FIRST_PAGE: usize = 32;
-/// Each page has so many times the rows of the one before.
+/// Each page has this many times the rows of the page before.
 const GROWTH: usize = 12;
 const MAX_PAGE: usize = 4096;
-/// A page should have at most this size, judging by the one before.
+/// The target for the largest page, in bytes. A page's size is estimated from the page before.
 const PAGE_BYTES: usize = 2 << 20;
 
 /// The keys from `start` up to, but not including, `end`.
@@ -44,10 +44,10 @@ pub(crate) struct Page {
 
 pub(crate) struct PagedScan<F> {
     fetch: F,
-    /// What lies between `front` and `back`.
+    /// The part of the range between `front` and `back` that has not been read.
     unread: Option<Span>,
     front: VecDeque<Row>,
-    /// In descending order.
+    /// The rows that were read from the end of the range, in descending order.
     back: VecDeque<Row>,
     limit: usize,
     max_limit: usize,
@@ -73,7 +73,7 @@ impl Span {
 }
 
 impl Page {
-    /// The first keys of `wanted`, if this first page of `read` tells them.
+    /// Reuses this first page of the span `read` as the first page of the span `wanted`, if it covers that.
     pub(crate) fn reuse(&self, read: &Span, wanted: &Span) -> Option<Self> {
         if wanted.space != read.space || wanted.start < read.start || wanted.end > read.end {
             return None;

@@ -4,10 +4,11 @@ use store::engine::remote::{OLDEST_RECORD_FORMAT, RECORD_FORMAT};
 
 use crate::{DatabaseError, connection::Connection};
 
-/// The version of a schema is the number of these that it has had. A released one never changes.
+/// The migrations of the schema. A schema's version is the number of migrations that it has had. A released migration never
+/// changes.
 const MIGRATIONS: [&str; 2] = [include_str!("schema/1.sql"), include_str!("schema/2.sql")];
 
-/// The first with `idle_session_timeout`, which takes the lock from a frozen node.
+/// The oldest supported version of PostgreSQL: the first with `idle_session_timeout`, which takes the lock from a frozen node.
 const MIN_SERVER_VERSION: i32 = 140_000;
 
 /// Refuses a database that a power cut can destroy. Returns other ways in which it could lose acknowledged commits.
@@ -102,7 +103,7 @@ pub(crate) async fn raise_format(connection: &Connection) -> Result<(), Database
     Ok(())
 }
 
-/// Whether the database has records, and this version would make earlier ones refuse it.
+/// Whether the database has records, and this version would make earlier versions refuse it.
 pub(crate) async fn needs_conversion(connection: &Connection) -> Result<bool, DatabaseError> {
     match version(connection).await? {
         0 => Ok(false),
@@ -115,7 +116,7 @@ pub(crate) async fn needs_conversion(connection: &Connection) -> Result<bool, Da
     }
 }
 
-/// Each migration is one transaction. The caller has the lock.
+/// Brings the schema up to date. Each migration is one transaction. The caller must hold the writer's lock.
 pub(crate) async fn migrate(connection: &Connection) -> Result<(), DatabaseError> {
     if !is_current(connection).await? {
         require_right_to_create(connection).await?;

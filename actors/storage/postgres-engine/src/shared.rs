@@ -34,10 +34,12 @@ use crate::{
     writer::{EpochWriter, Status, require_writable},
 };
 
-/// A frozen node must not keep a command out for ever.
+/// The session settings of the follower's connection. It times out, so that a frozen node cannot keep a command-line tool out for
+/// ever.
 const FOLLOWER_SETTINGS: &str = "SET idle_session_timeout = '15s'; SET statement_timeout = 0";
 
-/// The shared lock ends with the statement, and is granted only if no writer has the exclusive one.
+/// The query for a shard's progress. Its shared lock ends with the statement, and is granted only if no writer has the exclusive
+/// one.
 static PROGRESS: LazyLock<String> = LazyLock::new(|| {
     format!(
         "SELECT cluster, name, loss, commits, epoch, owner, NOT pg_try_advisory_xact_lock_shared({WRITER}) AS is_locked,
@@ -46,8 +48,8 @@ static PROGRESS: LazyLock<String> = LazyLock::new(|| {
     )
 });
 
-/// A commit whose connection has ended is visible even if the standby lacks it. This one waits for the standby, which then has
-/// all earlier ones too.
+/// A commit that waits for the standby, which then has all earlier commits, too. It is needed because a commit whose connection has
+/// ended is visible even if the standby lacks it.
 const CONFIRM: &str = "SELECT pg_logical_emit_message(true, 'angarium', '')";
 
 /// The database of one shard.
@@ -67,7 +69,7 @@ impl SharedDatabase {
     /// Opens the main shard, and creates or migrates its schema. Blocks.
     ///
     /// # Errors
-    /// Also if it is another shard, or has shards that are not among `others`.
+    /// Fails if the database cannot be used, is another shard, or lists shards that are not among `others`.
     pub fn open_main(
         options: PostgresOptions,
         sharing: Sharing,
@@ -83,7 +85,7 @@ impl SharedDatabase {
     /// Opens a further shard of this main one. A new shard must be an empty database. Blocks.
     ///
     /// # Errors
-    /// Also if the database is not that shard.
+    /// Fails if the database cannot be used, or is not the shard with this name.
     pub fn open_other(&self, options: PostgresOptions, name: &str) -> Result<Self, DatabaseError> {
         let known = self.on_follower(async |main| identity::other_shards(main).await)?;
         let is_known = known.iter().any(|it| it == name);
@@ -139,10 +141,10 @@ impl SharedDatabase {
         })
     }
 
-    /// Lets nodes use it again after it has lost commits. Blocks.
+    /// Lets nodes use the database again after it has lost commits. Blocks.
     ///
     /// # Errors
-    /// If it does not answer.
+    /// Fails if the database does not answer.
     pub fn accept_loss(&self) -> Result<(), DatabaseError> {
         self.on_follower(async |it| it.execute("UPDATE shard SET loss = NULL").await)
     }
@@ -152,7 +154,7 @@ impl SharedDatabase {
     /// # Errors
     /// If the database does not answer, or takes no changes.
     pub fn raise_format(&self) -> Result<(), DatabaseError> {
-        // On a connection of its own, because it may wait for the committer and for the standby.
+        // Use a separate connection, because the statement may wait for the committer and for the standby.
         self.connector
             .wait(async { schema::raise_format(&self.connector.connect().await?).await })
     }
@@ -168,7 +170,8 @@ impl SharedDatabase {
         )
     }
 
-    /// Connects if there is no connection. After a failure that is closed, because its state is not known.
+    /// Runs work on the connection in `slot`, and connects if there is none. After a failure the connection is closed, because its
+    /// state is not known.
     fn on<T>(
         &self,
         slot: &Mutex<Option<Connection>>,
@@ -190,7 +193,7 @@ impl SharedDatabase {
         Ok(answer)
     }
 
-    /// The inner error says why the database must not be used.
+    /// Reads the shard's progress. The inner error says why the database must not be used.
     async fn read_progress(
         &self,
         connection: &Connection,
@@ -221,7 +224,7 @@ impl SharedDatabase {
             require_writable(connection).await?;
         }
         if after.is_none_or(|after| progress.commits > after) {
-            // Each attempt would leave one more waiting session behind.
+            // Fail at once while the standby is absent: each attempt would leave one more waiting session behind.
             if self.standby.is_absent() {
                 return Err(DatabaseError::Unreachable(NO_STANDBY.to_owned()));
             }
@@ -270,12 +273,13 @@ impl ShardDatabase for SharedDatabase {
         let owner = i64::from(node.get());
         let known = self.status.commits.load(SeqCst);
         let claimed = EpochWriter::claim(&self.connector, self.cache_bytes, async |connection| {
-            // A read-only database refuses this. Taking its lock first would make the shard seem owned for a moment.
+            // This no-op update tests that the database is writable. Taking the lock first would make the shard seem owned for a
+            // moment.
             connection
                 .execute("UPDATE shard SET epoch = epoch WHERE false")
                 .await?;
             lock_writer(connection).await?;
-            // New commits would hide a loss from the followers.
+            // The claim is refused if commits are missing, because new commits would hide a loss from the followers.
             let sql = "UPDATE shard SET epoch = epoch + 1, owner = $1
                 WHERE cluster = $2 AND name = $3 AND commits >= $4 AND loss IS NULL RETURNING epoch, commits";
             Ok(connection
@@ -313,7 +317,7 @@ impl ShardDatabase for SharedDatabase {
     }
 
     fn mark_lost(&self, why: &str) -> Result<(), StoreError> {
-        // Without waiting for a standby, which a database that has just failed over may lack.
+        // Mark the loss without waiting for a standby, which a database that has just failed over may lack.
         let sql = "UPDATE shard SET loss = $1 WHERE set_config('synchronous_commit', 'local', true) <> ''";
         self.on_follower(async |it| it.query(sql, &[&why]).await)?;
         Ok(())

@@ -16,7 +16,7 @@ use crate::{
     scan::{Columns, Direction, Page, PagedScan, Span},
 };
 
-/// Keys in one query, which must end within the timeout also on a cold disk.
+/// The most keys in one query, which must end within the timeout also on a cold disk.
 const MAX_KEYS: usize = 4096;
 
 pub(crate) struct PostgresSnapshot {
@@ -33,7 +33,7 @@ enum Transaction {
     #[default]
     NotBegun,
     Open(Box<Reader>),
-    /// Another transaction would show another moment, so all further reads fail.
+    /// The transaction has failed. Another transaction would show another moment, so all further reads fail.
     Failed(StoreError),
 }
 

@@ -67,7 +67,7 @@ impl<'w> TableWrites<'w> {
 }
 
 impl Connection {
-    /// Returns `false` if the writer is fenced. Nothing was written then.
+    /// Commits writes in one statement. Returns `false` if the writer is fenced. Nothing was written then.
     pub(crate) async fn commit(
         &self,
         epoch: i64,
@@ -174,7 +174,7 @@ impl Connection {
     }
 }
 
-/// A copy, because a slice would keep the whole buffer of the connection alive.
+/// Copies the bytes of a column, because a slice would keep the whole buffer of the connection alive.
 fn bytes(row: &tokio_postgres::Row, column: usize) -> Result<Bytes, DatabaseError> {
     Ok(Bytes::copy_from_slice(row.try_get(column)?))
 }

@@ -53,7 +53,7 @@ pub(crate) struct TlsOptions {
     sends_name: bool,
     versions: Vec<&'static SupportedProtocolVersion>,
     authorities: Option<String>,
-    /// Files, and directories of files.
+    /// The files with certificate revocation lists, and directories of such files.
     revocation_lists: Vec<PathBuf>,
     client: Option<ClientCertificate>,
 }
@@ -113,7 +113,7 @@ impl TlsOptions {
         })
     }
 
-    /// Reads the files anew, so that certificates can be renewed without a restart. Blocks.
+    /// Builds the TLS configuration. Reads the files anew, so that certificates can be renewed without a restart. Blocks.
     pub(crate) fn load(&self) -> Result<ClientConfig, DatabaseError> {
         let provider = Arc::new(default_provider());
         let verifier = self.verifier().map_err(DatabaseError::Unusable)?;
@@ -236,7 +236,8 @@ pub(crate) fn channel_binding(certificate: &[u8]) -> Option<Vec<u8>> {
         _ => parsed.signature_algorithm.algorithm.to_id_string(),
     };
 
-    // Each line has the identifiers of a hash function alone, with RSA, and with ECDSA. SHA-1, in the first, is replaced.
+    // Each line has the identifiers of a hash function alone, with RSA, and with ECDSA. SHA-1, in the first line, is replaced by
+    // SHA-256.
     let function = match identifier.as_str() {
         "1.3.14.3.2.26" | "1.2.840.113549.1.1.5" | "1.2.840.10045.4.1" => &digest::SHA256,
         "2.16.840.1.101.3.4.2.1" | "1.2.840.113549.1.1.11" | "1.2.840.10045.4.3.2" => &digest::SHA256,

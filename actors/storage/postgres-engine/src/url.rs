@@ -16,7 +16,7 @@ const DEFAULT_SOCKET_DIRECTORY: &str = "/run/postgresql";
 const DEFAULT_PORT: u16 = 5432;
 const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Firewalls drop connections that are silent for some minutes.
+/// The longest idle time before TCP keepalive probes. Firewalls drop connections that are silent for some minutes.
 const MAX_KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 
 /// The values of `require_auth`.
@@ -153,7 +153,7 @@ fn take_hosts(parameters: &mut Parameters) -> Result<Vec<Host>, DatabaseError> {
             _ => DEFAULT_SOCKET_DIRECTORY.to_owned(),
         };
 
-        // Errors name their host, which here would begin with the end of the password.
+        // Refuse a host with `@` without quoting it: errors name their host, which here would begin with the end of the password.
         if name.contains('@') && !name.starts_with('/') {
             return Err(DatabaseError::unusable(
                 "a host cannot have an @: write it as %40 in a user or a password",
@@ -177,7 +177,7 @@ fn take_login(parameters: &mut Parameters) -> Result<Config, DatabaseError> {
         login.password(password);
     }
     if let Some(database) = parameters.take::<String>("dbname")? {
-        // PostgreSQL's error would repeat the name.
+        // Refuse such a database name here, because PostgreSQL's error would repeat the name, and with it the password.
         if database.contains("password=") {
             return Err(DatabaseError::unusable(
                 "expected a ? between the database and the parameters",
@@ -239,13 +239,14 @@ fn take_keepalive(parameters: &mut Parameters) -> Result<Option<TcpKeepalive>, D
     Ok(is_on.then_some(keepalive))
 }
 
-/// Zero or less stands for the default of the system.
+/// Takes a numeric parameter. Zero or less stands for the system's default, and gives `None`.
 fn take_positive(parameters: &mut Parameters, name: &str) -> Result<Option<u64>, DatabaseError> {
     let number = parameters.take::<i64>(name)?;
     Ok(number.filter(|number| *number > 0).map(i64::cast_unsigned))
 }
 
-/// Accepts the values that demand nothing of this client. It always uses the primary, UTF-8 and protocol 3.0, and never Kerberos.
+/// Accepts the parameter values that have no effect on this client. The client always uses the primary, UTF-8 and protocol 3.0, and
+/// never Kerberos.
 fn take_without_effect(parameters: &mut Parameters) -> Result<(), DatabaseError> {
     parameters.take_one_of(
         "target_session_attrs",

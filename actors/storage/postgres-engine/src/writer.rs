@@ -30,13 +30,14 @@ use crate::{
 /// The database takes the lock from a node that is silent for three seconds.
 const SETTINGS: &str = "SET idle_session_timeout = '3s'; SET tcp_user_timeout = '3s'";
 
-/// So it still has the lock this long after it has sent something that was answered.
+/// How long the writer can be sure of its lock after it has sent something that was answered. It is shorter than the database's
+/// timeout.
 const LEASE: Duration = Duration::from_secs(2);
 
 pub(crate) const HEARTBEAT: Duration = Duration::from_millis(500);
 const TRIM_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A node that misses five minutes reads its state again.
+/// Deletes old entries of the log. A node that misses five minutes of entries reads its state again.
 const TRIM: &str = "DELETE FROM log WHERE number < coalesce(
     (SELECT number FROM log WHERE at > now() - interval '5 minutes' ORDER BY number LIMIT 1),
     (SELECT max(number) + 1 FROM log))";
@@ -54,7 +55,7 @@ pub(crate) struct Status {
 }
 
 pub(crate) struct EpochWriter {
-    /// The ways in which its server could lose commits.
+    /// The ways in which the database server could lose commits.
     pub(crate) risks: Vec<&'static str>,
     connector: Arc<Connector>,
     session: Arc<Session>,
@@ -81,8 +82,8 @@ impl Status {
 }
 
 impl EpochWriter {
-    /// `begin_epoch` takes the lock and raises the epoch. It returns the epoch and the number of commits, or `None` if this process
-    /// must not write. That commit waits for the synchronous standby, which then has all earlier ones too.
+    /// Connects a new writer. `begin_epoch` takes the lock and raises the epoch. It returns the epoch and the number of commits, or
+    /// `None` if this process must not write. That commit waits for the synchronous standby, which then has all earlier ones too.
     pub(crate) fn claim(
         connector: &Arc<Connector>,
         cache_bytes: u64,
@@ -90,7 +91,7 @@ impl EpochWriter {
     ) -> Result<Option<Self>, DatabaseError> {
         connector.wait(async {
             let connection = connector.connect().await?;
-            // Each time, because a failover leads to another server.
+            // Check durability at each claim, because a failover leads to another server.
             let risks = schema::check_durability(&connection).await?;
             connection.execute(SETTINGS).await?;
 
@@ -126,7 +127,7 @@ impl EpochWriter {
         Ok(values)
     }
 
-    /// Only other nodes need an entry in the log.
+    /// Commits writes. `entry` is the entry for the log, which only other nodes need.
     pub(crate) fn write(&self, writes: SortedWrites, entry: Option<&[u8]>) -> Result<(), CommitError> {
         let before = self.commits.load(SeqCst);
         match self.wait(self.session.connection.commit(self.epoch, before, &writes, entry)) {
@@ -183,7 +184,7 @@ async fn beat_or_fail(session: Arc<Session>, limit: Duration) {
     }
 }
 
-/// Keeps the lock, also while the committer works on a large command.
+/// Sends the heartbeats that keep the lock, also while the committer works on a large command.
 async fn beat(session: &Session, limit: Duration) {
     let mut trimmed = Instant::now();
     let failure = loop {

@@ -72,7 +72,7 @@ async fn own_all(shards: &Shards) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// For a process that is alone.
+/// The empty set of other nodes, for a process that is alone.
 pub struct NoOtherNodes;
 
 impl OtherNodes for NoOtherNodes {

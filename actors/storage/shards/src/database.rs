@@ -20,7 +20,8 @@ pub trait ShardDatabase: Any + Send + Sync {
     /// A snapshot, which may begin only with its first read.
     fn snapshot(&self) -> Box<dyn Snapshot>;
 
-    /// What was committed after so many commits; without a number, there are no entries. No failover can lose what it reports.
+    /// The database's state, with the log entries after commit number `after`; with `None`, no entries are returned. No failover
+    /// can lose what this reports.
     ///
     /// # Errors
     /// [`StoreError::Poisoned`] if the database must not be used any more.
@@ -44,21 +45,21 @@ pub trait ShardDatabase: Any + Send + Sync {
         false
     }
 
-    /// Keeps all nodes from using it, until an administrator accepts that it has lost commits.
+    /// Keeps all nodes from using the database, until an administrator accepts that it has lost commits.
     fn mark_lost(&self, why: &str) -> Result<(), StoreError>;
 
-    /// The space that its records take.
+    /// The space that the database's records take.
     fn disk_use(&self) -> Result<DiskUse, StoreError>;
 }
 
 /// The state of a database at one moment.
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
-    /// How many there have been.
+    /// The number of commits so far.
     pub commits: u64,
-    /// That of the last claim.
+    /// The epoch of the last claim.
     pub epoch: u64,
-    /// The node that has made this claim.
+    /// The node that has made the last claim.
     pub owner: Option<NodeId>,
     /// Whether a writer has the lock.
     pub is_locked: bool,
@@ -66,9 +67,10 @@ pub struct Progress {
     pub entries: Vec<Bytes>,
 }
 
-/// The right to commit during one epoch. It has the lock until it is dropped, or its process is silent for some seconds.
+/// The right to commit during one epoch. The writer has the database's lock until it is dropped, or its process is silent for some
+/// seconds.
 pub trait ShardWriter: Send + Sync {
-    /// Its epoch.
+    /// The epoch in which this writer commits.
     fn epoch(&self) -> u64;
 
     /// The number of commits of the database.
@@ -83,10 +85,10 @@ pub trait ShardWriter: Send + Sync {
     /// Makes the writes and adds the entry, atomically and durably, unless a later epoch has begun.
     fn commit(&self, writes: SortedWrites, entry: &[u8]) -> Result<(), CommitError>;
 
-    /// Whether the database has answered so recently that it still has the lock.
+    /// Whether the database has answered so recently that this writer still has the lock.
     fn has_lease(&self) -> bool;
 
-    /// Whether it may still commit.
+    /// Whether this writer may still commit.
     fn is_open(&self) -> bool;
 }
 
@@ -96,7 +98,7 @@ pub enum CommitError {
     /// Nothing was written, and the next commit may succeed.
     #[error("{0}")]
     Refused(String),
-    /// It may have been made. The writer must not be used again.
+    /// The commit may or may not have been made. The writer must not be used again.
     #[error("{0}")]
     Lost(String),
 }

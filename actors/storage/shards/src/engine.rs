@@ -48,7 +48,7 @@ impl ShardedEngine {
     /// A shard other than the main one may be down. Its tenants are then unavailable until [`Shards`](crate::Shards) has opened it.
     ///
     /// # Errors
-    /// If the main shard cannot be read, a database must not be used, or a tenant is in a shard that is not among them.
+    /// If the main shard cannot be read, a database must not be used, or a tenant is in a shard that is not among the given ones.
     pub fn open(
         main: (String, Box<dyn ShardDatabase>),
         others: Vec<(String, Box<dyn ShardDatabase>)>,
@@ -103,7 +103,7 @@ impl ShardSet {
         shard
     }
 
-    /// Fails while a shard is down that the node can do without. The main shard is always asked.
+    /// Fails at once while a shard other than the main one is down. The main shard is always tried.
     pub(crate) fn check_available(&self, index: usize) -> Result<(), StoreError> {
         if index == MAIN {
             return Ok(());
@@ -116,7 +116,7 @@ impl ShardSet {
         }
     }
 
-    /// Reads again what the entries of a shard keep up to date. Blocks.
+    /// Reloads from the database the state that a shard's log entries normally keep up to date. Blocks.
     pub(crate) fn reload(&self, index: usize) -> Result<(), StoreError> {
         let shard = self.shard(index);
         let snapshot = shard.database.snapshot();
@@ -150,7 +150,8 @@ impl ShardSet {
 }
 
 impl Engine for ShardedEngine {
-    /// A key of a tenant that has just moved may seem absent. The store then looks in a snapshot, which follows moves.
+    /// Reads one key. A key of a tenant that has just moved may seem absent. The store then looks in a snapshot, which follows
+    /// moves.
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
         match KeyHome::of(key) {
             KeyHome::Tenant(tenant) if *key != sequence_key() => {
@@ -170,7 +171,8 @@ impl Engine for ShardedEngine {
         }
     }
 
-    /// For repairs while no node runs, which can be repeated: it is atomic only within each shard.
+    /// Writes directly, for repairs while no node runs. Such repairs must be repeatable, because the write is atomic only within
+    /// each shard.
     fn write(&self, group: Group) -> Result<(), StoreError> {
         let placement = self.0.placement.load();
         let mut by_shard = HashMap::<usize, SortedWrites>::new();
@@ -196,7 +198,7 @@ impl Engine for ShardedEngine {
             let writer = self.0.shard(shard).database.claim(NodeId::new(0))?;
             let writer =
                 writer.ok_or_else(|| StoreError::Unavailable("another process owns a shard".to_owned()))?;
-            // An empty entry makes its readers read everything again.
+            // An empty log entry makes the nodes that read it reload their state.
             writer
                 .commit(writes, &[])
                 .map_err(|why| StoreError::Unavailable(why.to_string()))?;
@@ -258,7 +260,8 @@ impl RemoteEngine for ShardedEngine {
         ))
     }
 
-    /// Only that of the main shard stops the node: without another one, it still serves the tenants of the rest.
+    /// The outage of the main shard, if any. Only that outage stops the node: without another shard, the node still serves the
+    /// tenants of the rest.
     fn outage(&self) -> Option<String> {
         self.0.main.health.lock().outage.clone()
     }

@@ -47,13 +47,14 @@ pub(crate) struct Shard {
     /// Whether the shard was down when the encryption keys of all tenants were read.
     pub(crate) lacks_keys: AtomicBool,
     pub(crate) mark: Mutex<ShardMark>,
-    /// That of the last claim of this node.
+    /// The writer from this node's last claim of the shard.
     pub(crate) writer: Mutex<Option<Weak<dyn ShardWriter>>>,
     /// Held while an entry is applied.
     applying: Mutex<()>,
     /// How many reads of the log have begun.
     reads: AtomicU64,
-    /// The number and the result of the last one. Locked during a read, so that all who wait share the next.
+    /// The number and the result of the last read of the log. It is locked during a read, so that all waiting callers share the
+    /// next read.
     last_read: tokio::sync::Mutex<(u64, Result<(), StoreError>)>,
 }
 
@@ -73,7 +74,7 @@ pub(crate) struct Position {
 pub(crate) struct Health {
     /// When the database last answered.
     pub(crate) answered: Instant,
-    /// Why it did not since.
+    /// Why the database has not answered since `answered`.
     pub(crate) outage: Option<String>,
     /// Why a batch of this node was refused, if nothing was committed since.
     pub(crate) refusal: Option<String>,
@@ -114,7 +115,8 @@ impl Shard {
         }
     }
 
-    /// Marks the database itself, because a node with a new data directory could not tell. Returns the error that ends this node.
+    /// Records in the database itself that it has lost commits, because a node with a new data directory could not notice the loss.
+    /// Returns the error that ends this node.
     pub(crate) fn mark_lost(&self, loss: String) -> StoreError {
         if let Err(error) = self.database.mark_lost(&loss) {
             tracing::error!(target: LOG, shard = self.name, %error, "cannot mark the database for the other nodes");
@@ -128,7 +130,7 @@ impl Shard {
         self.mark.lock().advance(sequence);
     }
 
-    /// The writer of this node, while no other one can have taken over.
+    /// The writer of this node, while no other writer can have taken over.
     pub(crate) fn leased_writer(&self) -> Option<Arc<dyn ShardWriter>> {
         let writer = self.writer.lock().as_ref()?.upgrade();
         writer.filter(|writer| writer.has_lease())
@@ -205,7 +207,7 @@ impl Shards {
                 health.answered = Instant::now();
                 if health.outage.take().is_some() {
                     tracing::warn!(target: LOG, shard = shard.name, "the database is available again");
-                    // The reads of subscribers may have failed.
+                    // Announce a gap in the change feed, because the reads of subscribers may have failed during the outage.
                     self.link.publish_gap();
                 }
             }
@@ -276,7 +278,7 @@ impl Shards {
     /// Goes on after entries that cannot be read, and has everything read again that depends on them.
     fn skip_to(&self, index: usize, progress: &Progress) -> Result<(), StoreError> {
         let shard = self.set.shard(index);
-        // While entries are missing, none can be applied beside this.
+        // No entry can be applied concurrently with this reload, because entries are missing.
         self.set.reload(index)?;
         self.reload_keys(index)?;
 
@@ -322,7 +324,7 @@ impl Shards {
                     .and_modify(|known| known.clone_from(value));
             }
         }
-        // A failure has ended the store.
+        // The result is ignored: a failure to publish has already ended the store.
         drop(self.link.publish(&entry.announced, &entry.changes));
 
         let is_own = |process| process == self.process;
@@ -335,7 +337,7 @@ impl Shards {
         }
         let answers = entry.answers.iter().rfind(|(origin, _)| is_own(origin.process));
 
-        // Last, so that callers find their changes in the feed when they are answered.
+        // Update the position last, so that callers find their changes in the feed when they are answered.
         shard.position.send_modify(|position| {
             position.commits = entry.number;
             position.epoch = entry.epoch;
@@ -355,14 +357,15 @@ impl Shards {
             return;
         }
 
-        // Such a node would leave the tenant out of everything that it reads.
+        // A node that does not know a shard named in the entry must stop. It would leave the tenant out of everything that it
+        // reads.
         let mut names = entry.residences.iter().filter_map(|(_, it)| it.stage.other());
         if let Some(StoreError::Poisoned(why)) = names.find_map(|name| self.set.index_of(name).err()) {
             self.link.poison(why);
         }
 
         self.set.change_layout(index, |layout| {
-            // It is newer if it was just read again.
+            // The layout in memory is newer than the entry if it was just read again.
             if layout.version < entry.layout_version {
                 layout.version = entry.layout_version;
                 for (tenant, residence) in &entry.residences {

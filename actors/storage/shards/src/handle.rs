@@ -33,7 +33,7 @@ pub const GRACE: Duration = Duration::from_secs(5);
 /// How long [`Shards::catch_up`] waits for a shard other than the main one, whose outage must not stop all tenants.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(2);
 
-/// How long an entry's word counts that a node has streams of events. By then, that node reports it itself.
+/// How long a log entry's flag that a node has event streams is trusted. By then, that node reports it itself.
 const SUBSCRIBERS_TIME: Duration = Duration::from_secs(5);
 
 /// The shards of a store, as one node uses them. Copies share everything.
@@ -45,21 +45,21 @@ pub struct ShardParts {
     pub(crate) set: Arc<ShardSet>,
     pub(crate) link: ShardLink,
     pub(crate) node: NodeId,
-    /// Tells its batches from those of an earlier process.
+    /// A random number that distinguishes this process's batches from those of an earlier process.
     pub(crate) process: u64,
     pub(crate) nodes: Arc<dyn OtherNodes>,
     /// The shards for new tenants.
     pub(crate) placement: Vec<usize>,
-    /// The place in it for the next one.
+    /// Round-robin index into `placement`, for the next new tenant.
     pub(crate) turn: Mutex<Option<usize>>,
     pub(crate) lanes: Lanes,
     pub(crate) transaction_turns: TransactionTurns,
-    /// For each shard, the way to its owner on this node.
+    /// For each shard, the channel to its owner, if the owner is on this node.
     pub(crate) inboxes: Vec<Mutex<Option<Inbox>>>,
     /// The commands of all shards together, as the data directory knew them at the start.
     pub(crate) sequence_at_start: Mutex<u64>,
     subscribers_heard: Mutex<Option<Instant>>,
-    /// `None` after the shutdown.
+    /// The background tasks; `None` after the shutdown.
     tasks: Mutex<Option<ProcessTasks>>,
 }
 
@@ -74,9 +74,9 @@ type ProcessTasks = tokio::task::JoinSet<()>;
 pub struct ShardStatus {
     /// The node that has the lock, if one has.
     pub owner: Option<NodeId>,
-    /// It grows with each change of the owner.
+    /// The shard's epoch, which grows with each change of the owner.
     pub epoch: u64,
-    /// Those that this node has applied.
+    /// The number of the shard's commits that this node has applied.
     pub commits: u64,
     /// The time since the database last answered.
     pub silent_for: Duration,
@@ -146,7 +146,7 @@ impl Shards {
         Ok(shards)
     }
 
-    /// Runs a task until the shutdown. Its panic is a bug, which ends the store.
+    /// Runs a task until the shutdown. A panic in the task is a bug, which ends the store.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let guard = PanicGuard(self.link.clone());
         if let Some(tasks) = &mut *self.tasks.lock() {
@@ -158,7 +158,7 @@ impl Shards {
         }
     }
 
-    /// Ends its tasks. Changes that are not answered yet fail.
+    /// Ends the background tasks. Changes that are not answered yet fail.
     pub async fn shutdown(&self) {
         self.link.replica().close_queue();
         let tasks = self.tasks.lock().take();
@@ -171,7 +171,7 @@ impl Shards {
         self.save_marks().await;
     }
 
-    /// Follows a reload of the limits on waiting commands.
+    /// Applies new limits on waiting commands after a reload.
     pub fn configure(&self, options: &Options) {
         self.lanes.configure(options);
     }
@@ -229,7 +229,7 @@ impl Shards {
     /// Asks whether the commits of a shard are set to wait for a synchronous standby. Blocks.
     ///
     /// # Errors
-    /// If its database is unavailable.
+    /// Fails if the shard's database is unavailable.
     pub fn has_standby(&self, shard: usize) -> Result<bool, StoreError> {
         self.set.check_available(shard)?;
         self.set.shard(shard).database.has_standby()
@@ -250,7 +250,7 @@ impl Shards {
     /// The space that the records of a shard take. Blocks.
     ///
     /// # Errors
-    /// If its database is unavailable.
+    /// Fails if the shard's database is unavailable.
     pub fn disk_use(&self, shard: usize) -> Result<DiskUse, StoreError> {
         self.set.shard(shard).database.disk_use()
     }
@@ -258,7 +258,7 @@ impl Shards {
     /// Waits until the change feed has everything that was committed before the call, except to shards that do not answer.
     ///
     /// # Errors
-    /// If the main shard is one of those.
+    /// Fails if the main shard does not answer.
     pub async fn catch_up(&self) -> Result<(), StoreError> {
         let answering = self
             .indexes()

@@ -14,7 +14,7 @@ pub(crate) struct Entry {
     pub(crate) number: u64,
     pub(crate) epoch: u64,
     pub(crate) owner: NodeId,
-    /// The commands of the shard so far.
+    /// The number of commands that the shard has committed so far.
     pub(crate) sequence: u64,
     /// For each batch, an encoded list with the responses to its first requests.
     pub(crate) answers: Vec<(Origin, Bytes)>,
@@ -23,7 +23,7 @@ pub(crate) struct Entry {
     /// The writes that nodes keep in memory.
     pub(crate) announced: Vec<Write>,
     pub(crate) residences: Vec<(TenantId, Residence)>,
-    /// That of the layout with these residences.
+    /// The version of the shard's layout that includes this entry's residences.
     pub(crate) layout_version: u64,
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct Entry {
 pub(crate) struct Origin {
     /// The random number of the process.
     pub(crate) process: u64,
-    /// It counts the batches of that process for one shard.
+    /// The batch's sequence number among the batches of that process for one shard.
     pub(crate) number: u64,
     /// Whether the process has streams of events, for which all nodes must make events.
     pub(crate) has_subscribers: bool,

@@ -12,18 +12,18 @@ use store::{
 
 use crate::{CommitError, Progress, ShardDatabase, ShardWriter, SortedWrites};
 
-/// Copies are the same database.
+/// A shard database in memory, for tests. Clones are the same database.
 #[derive(Clone, Default)]
 pub struct MemoryDatabase(Arc<Mutex<State>>);
 
 /// What happens to the next commit.
 #[derive(Clone, Copy, Debug)]
 pub enum CommitFault {
-    /// The database refuses it.
+    /// The database refuses the commit.
     Refused,
-    /// The connection ends before it is made.
+    /// The connection ends before the commit is made.
     LostRequest,
-    /// The connection ends after it is made.
+    /// The connection ends after the commit is made.
     LostReply,
 }
 
@@ -45,7 +45,7 @@ struct MemoryWriter {
 }
 
 impl MemoryDatabase {
-    /// Takes the lock from its writer without telling that, as happens to a frozen node.
+    /// Takes the lock from its writer without telling the writer, as happens to a frozen node.
     pub fn revoke_lock(&self) {
         self.state().lock = Weak::new();
     }

@@ -1,8 +1,8 @@
 //! Moves a tenant to another shard while it is used.
 //!
-//! The source notes which keys are written. All records are copied, and those keys again, until few are left. Then the source holds
-//! the tenant's writes while the rest is copied, and decides the move with one commit. Objects in the bucket stay where they are.
-//! The outcomes of commands are copied too, or the target would apply a repeated command again.
+//! The source notes which keys are written. All records are copied, and then the written keys are copied again, until few are left.
+//! Then the source holds the tenant's writes while the rest is copied, and decides the move with one commit. Objects in the bucket
+//! stay where they are. The outcomes of commands are copied too, or the target would apply a repeated command again.
 //!
 //! If this node dies, the hold ends by itself, and [`Recovery`](crate::Recovery) cancels the move or completes it.
 
@@ -40,7 +40,7 @@ const POLL: Duration = Duration::from_millis(10);
 /// A move that is done.
 #[derive(Clone, Copy, Debug)]
 pub struct Moved {
-    /// Those that were copied twice count twice.
+    /// The number of records that were copied. A record that was copied twice counts twice.
     pub records: u64,
     /// How long the tenant's writes waited.
     pub held: Duration,
@@ -78,12 +78,12 @@ struct Move<'m> {
     number: u32,
     source: usize,
     target: usize,
-    /// The tenant has no command with an older id.
+    /// The tenant has no command with an id from before this time.
     since: Timestamp,
     records: u64,
     /// The last list of changed keys that was copied.
     cursor: Option<Key>,
-    /// Those that the source still has.
+    /// The keys of the lists of changed keys that were copied, and that the source still has.
     copied: Vec<Key>,
     progress: &'m (dyn Fn(u64) + Sync),
 }
@@ -96,12 +96,12 @@ struct Round {
 }
 
 impl Shards {
-    /// Checks that a tenant can be moved to a shard, and returns the index of that.
+    /// Checks that a tenant can be moved to a shard, and returns that shard's index.
     ///
     /// # Errors
-    /// [`MoveError::Refused`]
+    /// Fails with [`MoveError::Refused`] if the tenant cannot be moved there.
     pub fn check_move(&self, tenant: TenantId, shard: &str) -> Result<usize, MoveError> {
-        // Only that shard may show that another one is outdated.
+        // All shards must be open, because an unopened shard may be the only one that shows that another is outdated.
         let mut shards = self.indexes().map(|index| self.set.shard(index));
         if let Some(unopened) = shards.find(|shard| !shard.is_open.load(SeqCst)) {
             return Err(MoveError::Refused(format!(
@@ -114,7 +114,7 @@ impl Shards {
 
     /// The checks that apply to the placement of a new tenant too.
     fn check_target(&self, tenant: TenantId, shard: &str) -> Result<usize, MoveError> {
-        // A move would overwrite the records that show the loss.
+        // No move is allowed while a shard is outdated: a move would overwrite the records that show the loss.
         if let Some(outdated) = self.set.outdated_shards().first() {
             return Err(MoveError::Refused(format!(
                 "the shard {outdated} is from before a move of a tenant; restore all shards to the same time"
@@ -142,7 +142,7 @@ impl Shards {
     /// Moves a tenant to a shard. `progress` is told how many records are copied. Dropping the future cancels the move.
     ///
     /// # Errors
-    /// [`MoveError`]; the tenant is whole in one shard.
+    /// Fails with [`MoveError`]. The tenant is then still complete in one shard.
     pub async fn move_tenant(
         &self,
         tenant: TenantId,
@@ -278,7 +278,8 @@ impl Move<'_> {
         ))
     }
 
-    /// Returns how long the writes were held; `None` if that ended before the move was decided.
+    /// Holds the tenant's writes, copies the rest, and decides the move. Returns how long the writes were held; `None` if the hold
+    /// ended before the move was decided.
     async fn switch(&mut self) -> Result<Option<Duration>, MoveError> {
         let attempt = rand::random();
         let start = Instant::now();
@@ -309,7 +310,7 @@ impl Move<'_> {
         Ok(Some(completed.await.map_err(interrupted)? - start))
     }
 
-    /// Copies the next changed keys. Says whether those were all.
+    /// Copies the next changed keys. Returns whether no changed keys are left.
     async fn copy_changed(&mut self) -> Result<bool, MoveError> {
         let (shards, tenant, source) = (self.shards.clone(), self.tenant, self.source);
         let cursor = self.cursor.clone();
@@ -358,7 +359,7 @@ impl Move<'_> {
     }
 }
 
-/// Blocks.
+/// Reads the next lists of changed keys at the source, with the newest values of these keys. Blocks.
 fn read_round(
     shards: &Shards,
     source: usize,

@@ -15,7 +15,7 @@ use crate::{
 
 /// The nodes that use the same databases.
 pub trait OtherNodes: Send + Sync {
-    /// Those that are alive.
+    /// The numbers of the other nodes that are alive.
     fn all(&self) -> Vec<NodeId>;
 
     /// Whether a request to a node is likely to arrive.
@@ -37,7 +37,7 @@ pub(crate) enum Message {
         epoch: u64,
         requests: Vec<Bytes>,
     },
-    /// From the owner.
+    /// New log entries, which the shard's owner sends to the other nodes.
     Entries(Vec<Bytes>),
 }
 
@@ -45,7 +45,7 @@ impl Shards {
     /// Answers a request of another node.
     ///
     /// # Errors
-    /// If it cannot be decoded, or names an unknown shard.
+    /// Fails if the request cannot be decoded, or names an unknown shard.
     pub async fn answer(&self, request: &[u8]) -> io::Result<Bytes> {
         let (name, message): (String, Message) = decode(request).map_err(io::Error::other)?;
         let shard = self.set.index_of(&name).map_err(io::Error::other)?;

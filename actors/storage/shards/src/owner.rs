@@ -1,6 +1,7 @@
 //! The owner of a shard: takes the batches of all nodes, has its committer commit them in groups, and sends the entries to the others.
 //!
-//! It is valid for one epoch. Whenever it is in doubt it ends, and the next owner's epoch settles what the log has.
+//! An owner is valid for one epoch. Whenever a commit's outcome is in doubt, the owner ends, and the next owner's epoch settles
+//! what the log has.
 
 mod committer;
 mod group;
@@ -34,17 +35,17 @@ use crate::{
 /// How long a step waits for a batch.
 const STEP_TIME: Duration = Duration::from_millis(100);
 
-/// Entries that wait for a node. One that misses some reads them from the log.
+/// The most entries that may wait to be sent to one node. A node that misses some reads them from the log.
 const MAX_UNSENT: usize = 256;
 const SEND_BYTES: usize = 4 << 20;
 const SEND_LIMIT: Duration = Duration::from_secs(2);
 
 type Submitted = (Batch, oneshot::Sender<Verdict>);
 
-/// The way to an owner.
+/// The channel to the owner of a shard on this node.
 pub(crate) struct Inbox {
     epoch: u64,
-    /// Each node has one batch at a time.
+    /// The batches for the owner. The channel needs no bound, because each node has one batch at a time.
     batches: mpsc::UnboundedSender<Submitted>,
 }
 
@@ -65,7 +66,7 @@ impl Shards {
     /// Makes this node the owner of a shard, unless another one is.
     ///
     /// # Errors
-    /// If its database is unavailable.
+    /// Fails if the shard's database is unavailable.
     pub async fn claim(&self, shard: usize) -> Result<Option<Owner>, StoreError> {
         self.claim_with_tasks(shard, Tasks::nested()).await
     }
@@ -83,7 +84,7 @@ impl Shards {
         let Some(writer) = claimed? else {
             return Ok(None);
         };
-        // Commands depend on keys and marks that earlier entries bring.
+        // Catch up with the log first: commands depend on keys and marks that earlier entries bring.
         self.catch_up_with(shard).await?;
 
         let (sender, batches) = mpsc::unbounded_channel();
@@ -135,7 +136,7 @@ impl Shards {
         self.owned_epoch(shard).is_some() && self.set.shard(shard).leased_writer().is_some()
     }
 
-    /// Gives a batch to the owner on this node, and waits until that has tried to commit it.
+    /// Gives a batch to the owner on this node, and waits until the owner has tried to commit it.
     pub(crate) async fn submit(&self, shard: usize, batch: Batch) -> Verdict {
         let (reply, verdict) = oneshot::channel();
         let is_taken = self.inboxes.get(shard).is_some_and(|inbox| match &*inbox.lock() {
@@ -151,7 +152,7 @@ impl Shards {
 }
 
 impl Owner {
-    /// Its epoch.
+    /// The epoch in which this owner commits.
     #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.epoch
@@ -160,7 +161,7 @@ impl Owner {
     /// Commits the batches that wait, or that come within a moment.
     ///
     /// # Errors
-    /// Why this node no longer owns the shard.
+    /// Fails with the reason why this node no longer owns the shard.
     pub async fn step(&mut self) -> Result<(), StoreError> {
         let mut batches = Vec::new();
         drop(timeout(STEP_TIME, self.batches.recv_many(&mut batches, usize::MAX)).await);
@@ -185,7 +186,7 @@ impl Owner {
         let entries = self.entries.clone();
 
         let commit = move || {
-            // Fails if there are no other nodes.
+            // Sending an entry fails if there are no other nodes, which does not matter.
             committer.commit_all(batches, &|entry| drop(entries.send(entry)))?;
             Ok(committer)
         };
@@ -193,7 +194,7 @@ impl Owner {
         Ok(())
     }
 
-    /// Has a task for each other node.
+    /// Starts and ends tasks so that each other node has one task that sends it the entries.
     fn follow_nodes(&mut self) {
         let nodes = self.shards.nodes.all();
         for (_, task) in self.sending_to.extract_if(|node, _| !nodes.contains(node)) {

@@ -11,7 +11,7 @@ use crate::{
     records::{self, RESIDENCES, layout_key},
 };
 
-/// What a shard knows of a tenant that has been moved, or is.
+/// What a shard knows of a tenant that has been moved, or is being moved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Residence {
     /// The number of the last move in which the shard had a part. It grows with each attempt to move the tenant.
@@ -19,28 +19,29 @@ pub(crate) struct Residence {
     pub(crate) stage: Stage,
 }
 
-/// The source of a move goes from `Here` to `Gone`, and its target from `Arriving` to `Here`. Each name is that of the other one.
+/// The source of a move goes from `Here` to `Gone`, and its target from `Arriving` to `Here`. The string in each stage names the
+/// other shard of the move.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Stage {
     Here,
-    /// Still here. The keys that are written are noted, to be copied again.
+    /// The tenant is still in this shard. The keys that are written are noted, to be copied again.
     Leaving(String),
-    /// The target has all records, and the move cannot be cancelled. They can still be read here.
+    /// The target has all records, and the move cannot be cancelled. The records can still be read in this shard.
     Sent(String),
-    /// Not here. Old records are being deleted.
+    /// The tenant is not in this shard. Its old records here are being deleted.
     Purging(String),
     Gone(String),
-    /// Not here yet.
+    /// The tenant is being copied to this shard, but is not here yet.
     Arriving(String),
 }
 
 /// The residences of one shard. Copies are cheap.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Layout {
-    /// Grows with each change, so that a snapshot shows with one read whether a copy is current.
+    /// The layout's version. It grows with each change, so that a snapshot shows with one read whether a copy is current.
     pub(crate) version: u64,
     pub(crate) residences: RedBlackTreeMapSync<TenantId, Residence>,
-    /// Those that are neither `Here` nor `Gone`.
+    /// The tenants whose stage is neither `Here` nor `Gone`.
     pub(crate) unsettled: RedBlackTreeSetSync<TenantId>,
 }
 
@@ -49,7 +50,7 @@ pub(crate) struct Layout {
 pub(crate) struct Placement(pub(crate) Vec<Layout>);
 
 impl Stage {
-    /// The shard that has the tenant, unless it can be read in this one.
+    /// The shard that has the tenant, unless the tenant can be read in this shard.
     pub(crate) fn elsewhere(&self) -> Option<&str> {
         match self {
             Self::Here | Self::Leaving(_) | Self::Sent(_) => None,
@@ -65,7 +66,7 @@ impl Stage {
         }
     }
 
-    /// Of the two records of one move, that with the higher rank was written later.
+    /// The order of the stages. Of the two records of one move, the one with the higher rank was written later.
     const fn rank(&self) -> u8 {
         match self {
             Self::Leaving(_) | Self::Arriving(_) | Self::Sent(_) => 0,

@@ -20,10 +20,10 @@ use crate::{
     request::{Batch, Response, Verdict},
 };
 
-/// How long a batch that may have been committed waits for the log to tell.
+/// How long a batch that may have been committed waits for the log to show its outcome.
 const ANSWER_LIMIT: Duration = Duration::from_secs(60);
 
-/// The pause before a batch is sent again. The owner recognises a repetition.
+/// The pause before a batch is sent again. The owner recognises a duplicate.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The proposer of one shard.
@@ -66,7 +66,8 @@ impl Shards {
 }
 
 impl Proposer<'_> {
-    /// Returns the responses to those requests that were committed; the others never will be.
+    /// Sends a batch, and waits for its outcome. Returns the responses to those requests that were committed; the others never will
+    /// be.
     async fn decide(&mut self, batch: &Batch, before: &Position) -> Result<Vec<Response>, ProposeError> {
         let (shards, index) = (self.shards, self.shard);
         let shard = shards.set.shard(index);
@@ -105,7 +106,8 @@ impl Proposer<'_> {
         result
     }
 
-    /// Returns only if the batch will never be committed. An outage and a lack of an owner are reported by others.
+    /// Keeps resending a batch. Returns only if the batch will never be committed. An outage and a lack of an owner are reported by
+    /// others.
     async fn send_repeatedly(&mut self, batch: &Batch, owner: Option<NodeId>, may_be_taken: &AtomicBool) {
         let shard = self.shards.set.shard(self.shard);
         loop {
@@ -118,7 +120,7 @@ impl Proposer<'_> {
             match self.send(batch, owner).await {
                 Verdict::Refused(reason) => return self.shards.note_refusal(self.shard, &reason),
                 Verdict::Committed => {
-                    // Its entry comes within this time, unless that is lost.
+                    // The batch's log entry arrives within this pause, unless the entry is lost on the way.
                     sleep(PAUSE).await;
                     drop(self.shards.catch_up_with(self.shard).await);
                     continue;

@@ -13,15 +13,15 @@ use store::{
 
 use crate::log::decode;
 
-/// The version of the [layout](crate::placement::Layout).
+/// The key for the version of the [layout](crate::placement::Layout).
 const LAYOUT: &[u8] = b"shard/layout";
-/// A [`Residence`](crate::placement::Residence), by tenant.
+/// The key prefix for each tenant's [`Residence`](crate::placement::Residence).
 pub(crate) const RESIDENCES: &[u8] = b"shard/tenant/";
-/// [`ChangedKeys`], by tenant and number of the commit.
+/// The key prefix for [`ChangedKeys`], by tenant and number of the commit.
 const CHANGED: &[u8] = b"shard/changed/";
-/// A [`Lock`], by transaction.
+/// The key prefix for each transaction's [`Lock`].
 pub(crate) const LOCKS: &[u8] = b"shard/lock/";
-/// A [`Decision`], by transaction.
+/// The key prefix for each transaction's [`Decision`].
 pub(crate) const DECISIONS: &[u8] = b"shard/decision/";
 
 /// The random number of one attempt at a change that spans shards.
@@ -31,7 +31,7 @@ pub(crate) type TransactionId = u128;
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ChangedKeys {
     pub(crate) keys: Vec<Key>,
-    /// The size of their values then.
+    /// The total size of these keys' values at that commit, in bytes.
     pub(crate) bytes: usize,
 }
 
@@ -52,9 +52,9 @@ pub(crate) enum LockMode {
 /// What is left to do of a transaction that its coordinator has committed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Decision {
-    /// By the name of each shard that has a lock.
+    /// The writes that each participant must still make, by the name of its shard.
     pub(crate) writes: BTreeMap<String, Vec<Write>>,
-    /// Published when all have made their writes.
+    /// The encoded changes for the change feed. They are published when all participants have made their writes.
     pub(crate) changes: Option<Bytes>,
 }
 

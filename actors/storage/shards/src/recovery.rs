@@ -21,7 +21,7 @@ use crate::{
     tenant_rows::TenantRows,
 };
 
-/// A transaction takes milliseconds. One that lasts this long is taken from its node.
+/// A transaction takes milliseconds. A transaction that lasts this long counts as abandoned by its node.
 const ABANDONED_AFTER: Duration = Duration::from_secs(2);
 
 /// How long a round waits for a shard, which must not delay the others for long.
@@ -32,7 +32,8 @@ pub struct Recovery {
     shards: Shards,
     /// When each open transaction was first seen.
     seen: HashMap<TransactionId, Instant>,
-    /// Each round joins the purges that have ended, so the panic of one continues in the actor that runs the rounds.
+    /// The tasks that delete old records. Each round joins those that have ended, so a task's panic is raised again in the actor
+    /// that runs the rounds.
     purges: Tasks,
     purging: HashMap<(usize, TenantId), AbortHandle>,
 }
@@ -41,12 +42,12 @@ pub struct Recovery {
 struct Open {
     id: TransactionId,
     coordinator: usize,
-    /// That shard.
+    /// The index of the shard that has the transaction's record.
     shard: usize,
 }
 
 impl Recovery {
-    /// One that has seen nothing yet.
+    /// Makes a recovery that has seen no transaction yet.
     #[must_use]
     pub fn new(shards: Shards) -> Self {
         Self {
@@ -62,7 +63,7 @@ impl Recovery {
         self.round_after(ABANDONED_AFTER).await;
     }
 
-    /// The same for transactions that have been open for this time.
+    /// Like [`Self::round`], but ends the transactions that have been open for `age`.
     pub(crate) async fn round_after(&mut self, age: Duration) {
         if self.shards.indexes().len() == 1 {
             return;
@@ -139,7 +140,7 @@ async fn open_in(shards: &Shards, shard: usize) -> Vec<Open> {
         }));
         Ok(open)
     };
-    // The follower reports a shard that is down.
+    // A failed read is ignored, because the follower reports a shard that is down.
     blocking(read).await.unwrap_or_default()
 }
 
@@ -162,7 +163,8 @@ async fn conclude(shards: &Shards, open: &Open) -> Result<(), ProposeError> {
     Ok(())
 }
 
-/// Only the source decides a move, so a target waits until the log of the source tells.
+/// Takes the next step of an interrupted move. Only the source decides a move, so a target waits until the source's log shows the
+/// decision.
 async fn advance(shards: &Shards, shard: usize, tenant: TenantId, residence: &Residence) -> Option<()> {
     let number = residence.number;
     let other = shards.set.index_of(residence.stage.other()?).ok()?;

@@ -1,4 +1,5 @@
-//! What the owner of a shard is asked to do, and what it answers. Nodes send these by their place in the lists: add new ones at the end.
+//! What the owner of a shard is asked to do, and what it answers. Nodes send these by their position in the enums: add new variants
+//! at the end.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use crate::{
 #[derive(Clone, Debug)]
 pub(crate) struct Batch {
     pub(crate) origin: Origin,
-    /// It is evaluated only in this one.
+    /// The epoch in which the batch may be evaluated. An owner of another epoch refuses it.
     pub(crate) epoch: u64,
     pub(crate) requests: Vec<Arc<Request>>,
 }
@@ -29,11 +30,12 @@ pub(crate) struct Batch {
 pub(crate) enum Request {
     /// A task of the store, for the shard that has its tenant.
     Task(Arc<Task>),
-    /// One for what each shard has for itself.
+    /// A task on the records that each shard has for itself.
     Local(Arc<Task>),
     /// To a participant: locks keys for a transaction, and returns their values.
     Prepare(TransactionId, Lock),
-    /// To the coordinator: commits a task with the keys that the participants have locked. `epoch` was current before they did.
+    /// To the coordinator: commits a task with the keys that the participants have locked. `epoch` was current before the
+    /// participants locked them.
     Decide {
         id: TransactionId,
         epoch: u64,
@@ -59,7 +61,7 @@ pub(crate) struct PreparedKey {
     pub(crate) value: Option<Bytes>,
 }
 
-/// In the order of a move. Each is refused unless the tenant's residence has the stage for it.
+/// The steps of a tenant's move, in their order. Each step is refused unless the tenant's residence has the stage for it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum MoveStep {
     /// At the source: begins the move to this shard.
@@ -76,17 +78,17 @@ pub(crate) enum MoveStep {
     Send(u64),
     /// At the target: takes the tenant.
     Arrive,
-    /// At the source: lets go of it.
+    /// At the source: gives the tenant up.
     Release,
     /// At the source: ends a move that is not decided.
     Cancel,
-    /// The same if no step has come for long.
+    /// At the source: like `Cancel`, but only if no step has come for a long time.
     CancelIfSilent,
     /// At the target: ends a cancelled move.
     Discard,
     /// Deletes records that a move has left.
     Purge(Vec<Key>),
-    /// There are no further ones.
+    /// All records that the move has left are deleted.
     Purged,
 }
 
@@ -112,11 +114,11 @@ pub(crate) enum Response {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Verdict {
     Committed,
-    /// It is not committed, and never will be.
+    /// The batch is not committed, and never will be.
     Refused(String),
-    /// This node does not have the shard in that epoch.
+    /// This node does not own the shard in the batch's epoch.
     NotOwner,
-    /// Only the log can tell.
+    /// The batch may have been committed. Only the log can tell.
     Unknown,
 }
 

@@ -29,13 +29,15 @@ use crate::{
 /// How long the tasks of a tenant are parked.
 const PARK_TIME: Duration = Duration::from_millis(10);
 
-/// How long a task for all shards waits for one other than the main one. It can be repeated, and must not hang with one shard.
+/// How long a task for all shards waits for a shard other than the main one. Such a task can be retried, and must not hang because
+/// one shard does.
 const OTHER_SHARD_LIMIT: Duration = Duration::from_secs(1);
 
 /// How far the clock of a node, which is in the ids of its commands, may be behind.
 const CLOCK_SKEW: Duration = Duration::from_mins(1);
 
-/// Is held for each task until it is answered. A task that must follow all earlier ones waits until the last copy is gone.
+/// A token that each task holds until the task is answered. A task that must follow all earlier ones waits until the last copy is
+/// gone.
 pub(crate) type Era = Arc<oneshot::Sender<()>>;
 
 /// A caller of the store.
@@ -46,7 +48,7 @@ pub(crate) struct StoreCaller {
 
 impl StoreCaller {
     fn answer(self, reply: Reply) {
-        // It may have stopped waiting.
+        // The result of sending is ignored, because the caller may have stopped waiting.
         drop(self.reply.send(reply));
     }
 }
@@ -57,7 +59,7 @@ fn new_era() -> (Era, oneshot::Receiver<()>) {
 }
 
 impl Shards {
-    /// Runs until the store is closed, and its last tasks are answered.
+    /// Routes the store's tasks to their lanes. Runs until the store is closed, and its last tasks are answered.
     pub(crate) async fn route(self) {
         let (mut era, mut ended) = new_era();
         loop {
@@ -125,7 +127,7 @@ impl Shards {
 
         let mut replies = join_all(self.indexes().map(ask)).await;
         if is_question {
-            // An outcome from any shard is the answer. That there is none, only all of them can say.
+            // An outcome from any shard is the answer. "No outcome" is the answer only if all shards say so.
             replies.sort_by_key(|reply| (!matches!(reply, Ok(Some(_))), reply.is_ok()));
         }
         replies.into_iter().next().unwrap_or(Err(ProposeError::Unknown))
@@ -144,7 +146,7 @@ impl Shards {
         response.await.unwrap_or(Err(ProposeError::Unknown))
     }
 
-    /// Gives each request of a batch its response. Those without one have not been evaluated, and wait again.
+    /// Gives each request of a batch its response. Requests without a response have not been evaluated, and wait again.
     pub(crate) fn respond(&self, shard: usize, mut batch: Vec<Waiting>, responses: Vec<Response>) {
         let unanswered = batch.split_off(responses.len().min(batch.len()));
         self.lanes.put_back(shard, unanswered);
@@ -198,8 +200,8 @@ impl Shards {
         }
     }
 
-    /// A command that names no tenant has its outcome in the shard whose records it has changed. Its repetition may not find the way
-    /// there, so a rejection holds only if no shard has an outcome.
+    /// A command that names no tenant has its outcome in the shard whose records it has changed. A retry of it may be routed to
+    /// another shard, so a rejection holds only if no shard has an outcome.
     async fn unless_repeated(&self, task: &Task, reply: Reply) -> Reply {
         match (task, &reply) {
             (Task::Propose(proposal), Err(ProposeError::Rejected(_))) if task.tenant().is_none() => {
@@ -210,7 +212,8 @@ impl Shards {
         }
     }
 
-    /// A new tenant begins in the main shard, where its name is claimed, and moves while it is empty.
+    /// Moves a new tenant to its shard. A new tenant begins in the main shard, where its name is claimed, and moves while it is
+    /// empty.
     async fn place(&self, tenant: TenantId, created: Timestamp) {
         let Some(shard) = self
             .next_place(tenant)
@@ -228,7 +231,8 @@ impl Shards {
         }
     }
 
-    /// The turns of a process begin with the number of its first tenant, which is random, so that not all begin with one shard.
+    /// The shard for the next new tenant, chosen round-robin. A process starts at the number of its first tenant, which is random,
+    /// so that not all processes begin with the same shard.
     fn next_place(&self, tenant: TenantId) -> Option<usize> {
         let mut next = self.turn.lock();
         let turn = next.unwrap_or_else(|| tenant.get().saturating_sub(DEFAULT_TENANT.get()) as usize);
@@ -239,7 +243,7 @@ impl Shards {
     }
 }
 
-/// The tenant that a task creates, and the time in its id. The default one stays in the main shard.
+/// The tenant that a task creates, and the time in its id. The default tenant stays in the main shard.
 fn created_tenant(task: &Task) -> Option<(TenantId, Timestamp)> {
     let Task::Propose(proposal) = task else {
         return None;
@@ -256,7 +260,7 @@ fn created_tenant(task: &Task) -> Option<(TenantId, Timestamp)> {
     }
 }
 
-/// Each shard has the outcomes of its own commands.
+/// Whether a task must be sent to every shard. Each shard has the outcomes of its own commands.
 fn is_for_all_shards(task: &Task) -> bool {
     match task {
         Task::Barrier | Task::Outcome(_) => true,

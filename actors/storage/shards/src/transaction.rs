@@ -44,7 +44,7 @@ use crate::{
 /// A task whose keys are still locked by others after this time gets a temporary error.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// The longest pause before another attempt. It is random, so that two transactions do not meet again.
+/// The longest pause before another attempt. It is random, so that two conflicting transactions do not collide again.
 const MAX_PAUSE: Duration = Duration::from_millis(40);
 
 struct Plan {
@@ -69,8 +69,9 @@ impl Plan {
 
 type Turn = Arc<tokio::sync::Mutex<()>>;
 
-/// Lets the transactions of one node and coordinator that write to the same tenant run one after the other. All mail for a tenant
-/// writes its usage of the day. Side by side, they would refuse each other, and keep that key from the tenant's own commands.
+/// Lets the transactions of one node and coordinator that write to the same tenant run one after the other. Every message for a
+/// tenant writes the tenant's daily usage record. In parallel, such transactions would refuse each other, and keep that key from
+/// the tenant's own commands.
 #[derive(Default)]
 pub(crate) struct TransactionTurns(Mutex<HashMap<(usize, TenantId), Turn>>);
 
@@ -82,7 +83,7 @@ impl TransactionTurns {
 }
 
 impl Shards {
-    /// `caller` only shows whether the task is withdrawn.
+    /// Runs a task as a two-phase commit. `caller` only shows whether the task is withdrawn.
     pub(crate) async fn transact(
         &self,
         task: &Arc<Task>,
@@ -118,7 +119,7 @@ impl Shards {
         Err(ProposeError::Overloaded)
     }
 
-    /// Blocks.
+    /// Tries a task on a snapshot, to learn which keys it needs in which shards. Blocks.
     fn plan(&self, task: &Task) -> Result<Plan, StoreError> {
         let trial = Trial {
             snapshot: Mutex::new(ShardedSnapshot::new(Arc::clone(&self.set))),
@@ -171,7 +172,7 @@ impl Shards {
         })
     }
 
-    /// `None` if nothing was changed, and another attempt may succeed.
+    /// Makes one attempt at a transaction. `None` if nothing was changed, and another attempt may succeed.
     async fn attempt(
         &self,
         task: &Arc<Task>,
@@ -213,7 +214,7 @@ impl Shards {
                 }
                 Ok(Some(reply))
             }
-            // It may be decided, so the locks must stay.
+            // The transaction may have been decided, so its locks must stay.
             Err(ProposeError::Unknown) => Err(ProposeError::Unknown),
             undecided => {
                 join_all(
@@ -227,7 +228,7 @@ impl Shards {
         }
     }
 
-    /// `None` if the participant cannot lock all keys now.
+    /// Asks a participant to lock its keys. `None` if it cannot lock all of them now.
     async fn prepare(
         &self,
         id: TransactionId,
@@ -273,14 +274,14 @@ impl Shards {
     }
 }
 
-/// What a task reads on trial.
+/// Records which keys a task reads when it is tried on a snapshot.
 struct Trial {
     snapshot: Mutex<ShardedSnapshot>,
     values: Mutex<HashMap<Key, Option<Bytes>>>,
 }
 
 impl Trial {
-    /// What each shard has for itself is left to the coordinator.
+    /// Keys that each shard has for itself count as absent here, and are left to the coordinator.
     fn cached(&self, key: &Key) -> Option<Option<Bytes>> {
         match KeyHome::of(key) {
             KeyHome::AnyShard => Some(None),

@@ -14,10 +14,10 @@ use store::{
 
 use super::{Search, SweepStep};
 
-/// Records that one step reads.
+/// The most records that one step reads.
 const PAGE: usize = 16;
 
-/// Renames the first such record after the position of a search. Blocks.
+/// Renames the first record with a readable device id in its key after the position of a search. Blocks.
 pub(super) fn hide_next_id(view: &View, search: &Search) -> Result<SweepStep, ReadError> {
     let after = search
         .position
@@ -31,7 +31,7 @@ pub(super) fn hide_next_id(view: &View, search: &Search) -> Result<SweepStep, Re
             && name == clear_name(account, &device.id)
             && let Some(hidden) = hidden_name(view, account, &device.id)?
         {
-            // A record that was decoded can be encoded.
+            // The error can be ignored, because a record that was decoded can be encoded.
             let command = rename(search, &name, &hidden, &device).ok();
             return Ok((command, Some(name.into_bytes())));
         }
@@ -41,7 +41,8 @@ pub(super) fn hide_next_id(view: &View, search: &Search) -> Result<SweepStep, Re
     Ok((None, last.map(|(_, name)| name.into_bytes())))
 }
 
-/// The command is rejected if the device has changed meanwhile, so a new block or wipe is not lost. The next round tries again.
+/// The command that renames a device's record. It is rejected if the device has changed meanwhile, so a new block or wipe is not
+/// lost. The next round tries again.
 fn rename(search: &Search, old_name: &str, new_name: &str, device: &Device) -> Result<Command, RecordError> {
     let delete = Save::delete(&DEVICES, search.tenant, old_name).replacing(Some(device))?;
     let save = Save::new(&DEVICES, search.tenant, new_name, device)?.replacing(None::<&Device>)?;

@@ -35,7 +35,7 @@ struct Watched {
 
 type WatchedAccounts = Mutex<BTreeMap<(TenantId, AccountId), Watched>>;
 
-/// Runs until the store is closed.
+/// Follows the change feed, and forgets replaced drafts. Runs until the store is closed.
 pub(super) async fn watch(node: Node, changes: Changes) {
     let watched = WatchedAccounts::default();
     let found = Notify::new();

@@ -43,7 +43,7 @@ use store::{
 
 use super::{Search, SweepStep};
 
-/// Records that one step reads. Few, because they may be large, and it removes only one.
+/// The most records that one step reads. The number is small, because records may be large, and a step removes only one.
 const PAGE: usize = 16;
 
 /// How long an expired token stays in the list, so that its user can find out why it is refused.
@@ -51,7 +51,7 @@ const EXPIRED_TOKEN_RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 type ExpiringTable = fn(&View, &Search, Timestamp) -> Result<SweepStep, StoreError>;
 
-/// Each is searched for every tenant, and for the system's.
+/// The tables with expiring records. Each is searched for every tenant, and for the system tenant.
 pub(super) const EXPIRING: &[ExpiringTable] = &[
     |view, search, now| first(view, search, &SUPPRESSIONS, |_, entry| entry.is_forgotten(now)),
     |view, search, now| {
@@ -138,7 +138,7 @@ pub(super) const EXPIRING: &[ExpiringTable] = &[
             is_of_deleted_account(view, search, name)
         })
     },
-    // After the progress, whose absence tells that a source is gone.
+    // This must come after the table with the sources' progress, because a missing progress record shows that a source is gone.
     fetched_messages,
     |view, search, _| {
         first(view, search, &REFUSED_LOGINS, |name, _| {
@@ -203,7 +203,7 @@ pub(super) const EXPIRING: &[ExpiringTable] = &[
     uploads,
 ];
 
-/// The address of a mask stays reserved when its account is gone, but its record no longer says whose it was.
+/// Anonymises the masked addresses of deleted accounts. Such an address stays reserved, but its record no longer names the owner.
 fn mask_owners(view: &View, search: &Search, _: Timestamp) -> Result<SweepStep, StoreError> {
     const NOBODY: MaskOwner = MaskOwner(AccountId::from_bytes([0; 16]));
 
@@ -261,7 +261,7 @@ fn fetched_messages(view: &View, search: &Search, _: Timestamp) -> Result<SweepS
     Ok((Some(Command::Batch(Batch(deletions))), position))
 }
 
-/// Uploads are references to blobs, so their record cannot just be deleted.
+/// Removes expired uploads. Uploads are references to blobs, so their record cannot just be deleted.
 fn uploads(view: &View, search: &Search, now: Timestamp) -> Result<SweepStep, StoreError> {
     let (found, position) = first(view, search, &UPLOADED_BLOBS, |name, it| {
         it.0.iter().any(|(blob, _)| is_expired_upload(*blob, now))
@@ -277,13 +277,13 @@ fn uploads(view: &View, search: &Search, now: Timestamp) -> Result<SweepStep, St
     Ok((account.map(remove).map(Command::ChangeUploads), position))
 }
 
-/// Whether an account was deleted for good. One that can come back still has its state.
+/// Whether an account was deleted for good. An account that can still be restored still has its state.
 pub(super) fn is_gone(view: &View, tenant: TenantId, account: AccountId) -> bool {
     matches!(directory::account(view, tenant, account), Ok(None))
         && matches!(directory::account_state(view, tenant, account), Ok(None))
 }
 
-/// Whether the name of a record begins with the id of such an account.
+/// Whether the name of a record begins with the id of an account that was deleted for good.
 fn is_of_deleted_account(view: &View, search: &Search, name: &str) -> bool {
     let account = name.split('/').next().and_then(|id| id.parse().ok());
     account.is_some_and(|id| is_gone(view, search.tenant, id))
@@ -305,7 +305,8 @@ fn first<R: Record>(
     let mut rows = page.rows.into_iter();
     Ok(match rows.find(|(name, record)| is_expired(name, record)) {
         Some((name, record)) => {
-            // Unless it is renewed in the meantime. A record that was decoded can be encoded.
+            // The deletion is conditional, so a record that is renewed in the meantime stays. Encoding cannot fail for a record
+            // that was decoded.
             let delete = Save::delete(table, search.tenant, &name).replacing(Some(&record));
             (delete.ok().map(Command::Save), Some(name.into_bytes()))
         }

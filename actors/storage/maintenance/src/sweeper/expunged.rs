@@ -19,14 +19,15 @@ use store::{
 
 use super::{Search, SweepStep, expiring::is_gone};
 
-/// The deleted mail of an account may be so many times its quota.
+/// The deleted mail that is kept for an account may be this many times its quota.
 const QUOTAS_KEPT: u64 = 2;
 
-/// So much is kept with any quota: a tiny one is a way to stop mail, and should forget nothing recent.
+/// This many bytes of deleted mail are kept whatever the quota: a tiny quota is a way to stop mail, and should not make recent
+/// deletions permanent.
 const BYTES_KEPT: u64 = 16 << 20;
 const MESSAGES_KEPT: u64 = 10_000;
 
-/// A message counts with at least so many bytes, for its records.
+/// A deleted message counts with at least this many bytes, for its records.
 pub(super) const LEAST_SIZE: u64 = 1024;
 
 /// Which of the messages of an account that still exists are forgotten.
@@ -37,7 +38,7 @@ pub(super) enum Due {
     All,
 }
 
-/// Examines the next account that has deleted messages. Those of an account that is gone are all forgotten.
+/// Examines the next account that has deleted messages. The messages of an account that is gone are all forgotten.
 pub(super) fn of_next_account(view: &View, search: &Search, due: Due) -> Result<SweepStep, ReadError> {
     let tenant = search.tenant;
     let after = search
@@ -78,7 +79,8 @@ pub(super) fn of_next_account(view: &View, search: &Search, due: Due) -> Result<
     ))
 }
 
-/// Forgets the oldest deleted messages of an account, if it has more than its quota allows, or without one that of its tenant.
+/// Forgets the oldest deleted messages of an account, if it has more than its quota allows, or, if it has no quota, its tenant's
+/// quota.
 pub(super) fn excess(
     view: &View,
     tenant: TenantId,
@@ -100,7 +102,7 @@ pub(super) fn excess(
         return Ok(None);
     }
 
-    // Each move by COPY and EXPUNGE leaves a record, but they share their data.
+    // Count each blob once: every move by COPY and EXPUNGE leaves a record, but these records share their data.
     let mut references = HashMap::<_, u64>::new();
     let mut bytes = 0;
     let mut messages = 0;

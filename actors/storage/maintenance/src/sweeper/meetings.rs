@@ -15,7 +15,7 @@ use store::{
 
 use super::{Search, SweepStep, expiring::is_gone};
 
-/// Records that one step reads.
+/// The most records that one step reads.
 const PAGE: usize = 100;
 
 pub(super) fn next_page(view: &View, search: &Search, now: Timestamp) -> Result<SweepStep, StoreError> {
@@ -57,7 +57,8 @@ pub(super) fn next_page(view: &View, search: &Search, now: Timestamp) -> Result<
             };
             Save::new(&MEETINGS, tenant, name, &checked)
         };
-        // A client may change the meeting meanwhile. A record that was decoded can be encoded.
+        // The write is conditional, because a client may change the meeting meanwhile. Encoding cannot fail for a record that was
+        // decoded.
         let save = save.and_then(|save| save.replacing(Some(record)));
         commands.extend(save.ok().map(Command::Save));
     }

@@ -17,7 +17,7 @@ use store::{
 
 use super::{Search, SweepStep};
 
-/// Messages that one step reads. Few, because it removes only one.
+/// The most messages that one step reads. The number is small, because a step removes only one.
 const PAGE: usize = 16;
 
 /// Removes the first expired message after the position of a search. Only messages that are old enough are read.

@@ -28,7 +28,7 @@ pub(super) fn of_mailbox(config: &Config, policy: &RetentionPolicy, mailbox: &Ma
     let of_server = match mailbox.special_use.filter(|_| !mailbox.name.is_inbox()) {
         Some(SpecialUse::Junk) => config.imap.junk_retention,
         Some(SpecialUse::Trash) => config.imap.trash_retention,
-        // Their messages wait for their time.
+        // Scheduled and snoozed messages never expire: they wait for their time.
         Some(SpecialUse::Scheduled | SpecialUse::Snoozed) => return None,
         _ => Duration::ZERO,
     };

@@ -21,7 +21,7 @@ const TOLERANCE: Duration = Duration::from_secs(60 * 60);
 /// Kept for compatibility. The server uses [`runtime::clock::Clock::earliest`] and [`runtime::clock::Clock::has_run_for_a_day`].
 #[derive(Clone, Copy, Default)]
 pub struct RetentionClock {
-    /// The wall clock and the monotonic clock at the last jump.
+    /// The wall clock and the monotonic clock at the last clock jump.
     wall: Timestamp,
     tick: Tick,
     /// When the wall clock becomes reliable.

@@ -15,10 +15,11 @@ use store::{
 
 use super::{Search, SweepStep, expiring::is_gone};
 
-/// Messages that one step reads. Many, because the whole spool is searched, and few of its messages are scheduled.
+/// The most messages that one step reads. The number is large, because the whole spool is searched, and few of its messages are
+/// scheduled.
 const PAGE: usize = 256;
 
-/// Removes the first such message after the position of a search.
+/// Removes the first scheduled message of a deleted sender after the position of a search.
 pub(super) fn next_page(view: &View, search: &Search, _: Timestamp) -> Result<SweepStep, StoreError> {
     let (tenant, position) = (search.tenant, search.position.as_deref());
     let last = position.and_then(|key| MESSAGES.parse(key));

@@ -10,7 +10,8 @@ use store::{
 
 use super::{INTERVAL, Search, SweepStep, expiring::is_gone};
 
-/// Finding deleted conversations takes reading all messages, so an account has its turn in one round of each week.
+/// The number of sweeper rounds in a week. Finding deleted conversations takes reading all messages, so an account has its turn in
+/// one round of each week.
 pub(super) const ROUNDS: u64 = 7 * 24 * 60 * 60 / INTERVAL.as_secs();
 
 /// Examines the next account that has records in a table. After a command, the next step examines it again.

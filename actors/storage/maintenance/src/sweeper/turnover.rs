@@ -17,7 +17,7 @@ use tokio::{sync::Notify, time::sleep};
 
 use super::{Msg, expunged::LEAST_SIZE};
 
-/// An account is examined at its first deletion after it has stored so many bytes.
+/// An account is examined at its first deletion after it has stored this many bytes.
 const NOTABLE_BYTES: u64 = 1 << 20;
 
 /// The sweeper is woken no more often than this.
@@ -26,14 +26,14 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// The accounts that the sweeper should examine.
 pub(super) type Notable = Arc<Mutex<BTreeSet<(TenantId, AccountId)>>>;
 
-/// Runs until the store is closed.
+/// Follows the change feed for accounts with much turnover, and wakes the sweeper for them. Runs until the store is closed.
 pub(super) async fn watch(changes: Changes, notable: Notable, sweeper: Address<Msg>) {
     let found = Notify::new();
     let waking = async {
         loop {
             found.notified().await;
             sleep(PAUSE).await;
-            // This task ends with the actor, so the actor is there.
+            // The result of the cast is ignored: this task ends with the actor, so the actor is still running.
             let _ = sweeper.cast(Msg::Sweep);
         }
     };
@@ -46,7 +46,7 @@ pub(super) async fn watch(changes: Changes, notable: Notable, sweeper: Address<M
 async fn count(mut changes: Changes, notable: &Notable, found: &Notify) {
     let mut stored = HashMap::<AccountId, u64>::new();
     while let Some(feed) = changes.next().await {
-        // The next round finds what is missed here.
+        // A gap in the feed is ignored: the sweeper's next round finds what is missed here.
         let Feed::Committed(group) = feed else { continue };
 
         for change in group.iter().flat_map(|committed| &committed.changes) {

@@ -7,14 +7,14 @@ use store::blob::BucketError;
 
 use super::{S3Client, now, successful, unavailable};
 
-/// What the signature of a query requires to be encoded.
+/// The characters that must be percent-encoded in a query for its signature.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
     .remove(b'~');
 
-/// Enough for the 1,000 entries of a page, with the longest keys.
+/// The largest response with a page of the list, in bytes. It is enough for 1,000 entries with the longest keys.
 const MAX_PAGE_BYTES: usize = 4 << 20;
 
 /// The path of `bucket.url`, divided into that of the bucket and the prefix of the keys.
@@ -33,7 +33,8 @@ pub(crate) struct Page {
 }
 
 impl S3Client {
-    /// A URL does not tell whether its host or its path names the bucket. The right reading lists an object that is known to exist.
+    /// Finds out whether the bucket is named in the URL's host or in its path, which the URL does not tell. The right
+    /// interpretation lists `known`, an object that is known to exist.
     pub(crate) async fn locate(&self, known: &str) -> Result<Location, BucketError> {
         let path = self.url.path.trim_start_matches('/');
         let mut readings = Vec::new();

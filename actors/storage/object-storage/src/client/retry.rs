@@ -1,4 +1,4 @@
-//! Decides whether, and after how long, a request is repeated.
+//! Decides whether, and after how long, a request is retried.
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
@@ -17,13 +17,14 @@ const MAX_BACKOFF: Duration = Duration::from_secs(3);
 
 /// Attempts without a response after which a mail client is told that the bucket is down.
 const MAX_UNANSWERED: u32 = 3;
-/// The same for attempts that get a server error. Often only some servers of a bucket fail.
+/// The number of attempts with a server error after which a mail client is told that the bucket is down. Often only some servers of
+/// a bucket fail.
 const MAX_SERVER_ERRORS: u32 = 5;
 
-/// A failure that may pass.
+/// A temporary failure of a request, which may be retried.
 struct Failure {
     reason: String,
-    /// How often an impatient caller tries.
+    /// The most attempts for a caller that does not wait out failures.
     max_attempts: u32,
 }
 
@@ -35,14 +36,15 @@ impl S3Client {
         bytes: usize,
     ) -> Result<(StatusCode, Bytes), BucketError> {
         let result = self.send_within_timeout(&request, bytes).await;
-        // One frozen connection uses up the whole time, and must not end a job of hours.
+        // Try again with a fresh timeout: one frozen connection uses up the whole timeout, and must not end a job of hours.
         if result.is_err() && self.waits_out_failures() {
             return self.send_within_timeout(&request, bytes).await;
         }
         result
     }
 
-    /// A bucket that has never answered has probably a wrong URL, which the operator wants to hear at once.
+    /// Whether temporary failures are retried until the timeout. Not if the bucket has never answered: its URL is then probably
+    /// wrong, which the operator wants to hear at once.
     fn waits_out_failures(&self) -> bool {
         self.is_patient && self.has_answered.load(Relaxed)
     }
@@ -74,7 +76,7 @@ impl S3Client {
             return result;
         }
 
-        // The other connections may lead to the same frozen server.
+        // Drop the idle connections, too, because they may lead to the same frozen server.
         self.idle().clear();
         Err(match last_reason {
             Some(reason) => unavailable(format!("{reason}, until bucket.timeout")),
@@ -133,7 +135,7 @@ fn is_temporary(response: &Response<Bytes>) -> bool {
     }
 }
 
-/// The field has either seconds or a date. RFC 9110 §10.2.3
+/// The wait that `Retry-After` asks for. The field has either seconds or a date. RFC 9110 §10.2.3
 fn retry_after(headers: &HeaderMap, now: Timestamp) -> Option<Duration> {
     let value = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
     if let Ok(seconds) = value.parse() {

@@ -23,12 +23,12 @@ enum Found {
     /// The host is a name with these addresses, which are still to be tried.
     Addresses(Vec<Host>),
     Writable(Connection),
-    /// Hosted databases make their primary read-only when its disk fills.
+    /// The primary is read-only. Hosted databases make it so when its disk fills.
     ReadOnly(Connection),
 }
 
-/// `last` is the host of the last connection. It is tried first, because after a failover an earlier host may be frozen, or may
-/// still take itself for the primary.
+/// Connects to the primary. `last` is the host of the last connection. It is tried first, because after a failover an earlier host
+/// may be frozen, or may still take itself for the primary.
 pub(super) async fn find_primary(
     url: &DatabaseUrl,
     last: Option<&Host>,
@@ -119,7 +119,8 @@ async fn try_host(url: &DatabaseUrl, host: &Host, purpose: Purpose) -> Result<Fo
     Ok(Found::Writable(connection))
 }
 
-/// Names the failure of each host. One that the operator must mend, such as a wrong password, comes first and decides the kind.
+/// Names the failure of each host. A failure that the operator must fix, such as a wrong password, comes first and decides the
+/// kind.
 fn summarise(mut failures: Vec<(Host, DatabaseError)>) -> DatabaseError {
     failures.sort_by_key(|(_, error)| match error {
         DatabaseError::Unsuitable(_) => 0,

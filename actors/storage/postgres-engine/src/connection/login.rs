@@ -30,10 +30,10 @@ use crate::{
 /// The message SSLRequest: its length, and the code 1234 5679.
 const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 
-/// The host must have an address, or be a Unix socket.
+/// Connects to one host, and logs in. The host must have an address, or be a Unix socket.
 pub(super) async fn log_in(url: &DatabaseUrl, host: &Host) -> Result<Connection, DatabaseError> {
     let mut config = url.login(host)?;
-    // With these two, tokio-postgres sends no request for TLS of its own.
+    // With these two options, tokio-postgres sends no request for TLS of its own.
     config
         .ssl_mode(SslMode::Require)
         .ssl_negotiation(SslNegotiation::Direct);
@@ -59,7 +59,8 @@ pub(super) async fn log_in(url: &DatabaseUrl, host: &Host) -> Result<Connection,
         }
     }
 
-    // What neither the server nor the network has caused is our own refusal, such as for lack of a password or of channel binding.
+    // An error that neither the server nor the network has caused is this client's own refusal, such as for lack of a password or
+    // of channel binding.
     if error.as_db_error().is_none() && error.source().is_some_and(|cause| !cause.is::<io::Error>()) {
         return Err(DatabaseError::Unusable(with_causes(&error)));
     }
@@ -100,7 +101,8 @@ async fn open_socket(url: &DatabaseUrl, host: &Host) -> io::Result<Socket> {
     Ok(Box::new(socket))
 }
 
-/// Reads exactly one byte, so that nothing that was sent in the clear can pass for a part of the encrypted stream.
+/// Asks the server whether it offers TLS. Reads exactly one byte, so that nothing that was sent in the clear can pass for a part of
+/// the encrypted stream.
 async fn offers_tls(socket: &mut Socket) -> io::Result<bool> {
     socket.write_all(&TLS_REQUEST).await?;
     match socket.read_u8().await? {

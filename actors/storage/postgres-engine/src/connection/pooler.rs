@@ -4,7 +4,8 @@
 use super::{Connection, login::log_in};
 use crate::{DatabaseError, error::SHARED_SESSIONS, url::DatabaseUrl};
 
-/// One round is enough for an idle pool. In a busy one, a client may get the same session again by chance.
+/// How often the test is repeated. One round is enough for an idle pool; in a busy pool, a client may get the same session again by
+/// chance.
 const ROUNDS: usize = 8;
 
 pub(super) async fn require_own_session(

@@ -28,7 +28,8 @@ pub(super) struct AlreadyNegotiated;
 struct LoginWatcher {
     /// The beginning of a message that has not arrived in full.
     partial: Vec<u8>,
-    /// Taken by the first request for authentication. tokio-postgres lets no other method follow that one.
+    /// The allowed authentication methods. They are checked only at the server's first request for authentication, because
+    /// tokio-postgres lets no other method follow it.
     allowed_methods: Option<Vec<&'static str>>,
     process_id: Arc<OnceLock<i32>>,
     is_done: bool,
@@ -51,7 +52,7 @@ impl Stream {
         }
     }
 
-    /// Gets its value during the login.
+    /// The process id that the server announces. The cell gets its value during the login.
     pub(super) fn process_id(&self) -> Arc<OnceLock<i32>> {
         Arc::clone(&self.login.process_id)
     }

@@ -11,7 +11,7 @@ pub(crate) struct Identity {
     pub(crate) name: String,
 }
 
-/// For a process that has only this database.
+/// Fails unless the database holds a whole store, for a process that has only this database.
 pub(crate) async fn require_whole_store(connection: &Connection) -> Result<(), DatabaseError> {
     let row = connection.client.query_one(IDENTITY, &[]).await?;
     let others: Vec<String> = row.try_get("other_shards")?;
@@ -59,7 +59,8 @@ pub(crate) fn missing_shard(name: &str) -> DatabaseError {
     ))
 }
 
-/// Marks a new shard before the main one lists it, so that an interrupted start can be repeated.
+/// Checks the identity of a further shard. Marks a new shard before the main one lists it, so that an interrupted start can be
+/// repeated.
 pub(super) async fn of_other(
     connection: &Connection,
     wanted: Identity,
@@ -93,7 +94,7 @@ pub(super) async fn add_shard(main: &Connection, name: &str) -> Result<(), Datab
     main.query(sql, &[&name]).await.map(drop)
 }
 
-/// The inner error says why the database with this row of `shard` must not be used.
+/// Checks a row of the table `shard` against the wanted identity. The inner error says why the database must not be used.
 pub(super) fn check(row: &Row, wanted: &Identity) -> Result<Result<(), String>, DatabaseError> {
     if let Some(loss) = row.try_get::<_, Option<&str>>("loss")? {
         return Ok(Err(format!(

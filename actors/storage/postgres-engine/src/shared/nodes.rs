@@ -7,10 +7,10 @@ use message::id::NodeId;
 use super::SharedDatabase;
 use crate::{DatabaseError, connection::Connection};
 
-/// A node that has been silent for so long is removed.
+/// Removes the nodes that have been silent for an hour.
 const FORGET: &str = "DELETE FROM node WHERE seen < now() - interval '1 hour'";
 
-/// A node at the address of an earlier one gets its number, and so continues its maintenance job.
+/// Registers a returning node. A node at the address of an earlier one gets its number, and so continues its maintenance job.
 const RETURN: &str =
     "UPDATE node SET process = $2, seen = now(), report = '' WHERE address = $1 RETURNING number";
 
@@ -27,15 +27,15 @@ const ALL: &str =
 /// A node that is running, or was within the last hour.
 #[derive(Clone, Debug)]
 pub struct NodeRow {
-    /// It is in the ids that the node makes.
+    /// The node's number, which is part of the ids that the node makes.
     pub number: NodeId,
-    /// Where the others reach it.
+    /// The address at which the other nodes reach this node.
     pub address: SocketAddr,
-    /// The random number of its process.
+    /// The random number of the node's process.
     pub process: i64,
-    /// What it says of itself; empty while it starts.
+    /// The node's latest report about itself; empty while it starts.
     pub report: String,
-    /// The time since it has said that.
+    /// The time since the node's latest report.
     pub silent_for: Duration,
 }
 
@@ -65,7 +65,7 @@ impl SharedDatabase {
     pub fn report(&self, own: &NodeRow) -> Result<Vec<NodeRow>, DatabaseError> {
         let connect = async {
             let connection = self.connector.connect().await?;
-            // The next report replaces one that is lost.
+            // Reports need not be durable: the next report replaces one that is lost.
             connection.execute("SET synchronous_commit = off").await?;
             Ok(connection)
         };

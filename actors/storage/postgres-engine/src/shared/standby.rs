@@ -14,7 +14,7 @@ pub(super) const NO_STANDBY: &str = "commits wait for the synchronous standby";
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// A role needs no privilege to see its own sessions.
+/// The query for the statement that has waited longest for the standby. A role needs no privilege to see its own sessions.
 const OLDEST_WAITER: &str = "SELECT pid || ' ' || query_start FROM pg_stat_activity
     WHERE datname = current_database() AND wait_event = 'SyncRep' AND query_start < now() - interval '3 seconds'
     ORDER BY query_start LIMIT 1";
@@ -43,7 +43,8 @@ impl StandbyWatch {
         }
 
         let rows = match connection.query(OLDEST_WAITER, &[]).await {
-            // An administrator may have revoked the view, and mail does not depend on it.
+            // A refusal is only logged: an administrator may have revoked access to `pg_stat_activity`, and mail does not depend on
+            // this check.
             Err(DatabaseError::Refused(reason)) => {
                 tracing::debug!(target: "angarium::store", shard, reason, "cannot check the synchronous standby");
                 Vec::new()

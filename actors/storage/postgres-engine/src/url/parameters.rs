@@ -10,7 +10,8 @@ use crate::DatabaseError;
 
 const MALFORMED: &str = "expected a URL such as postgresql://USER:PASSWORD@HOST/DATABASE";
 
-/// Each parameter is taken out when it is read, so that [`Self::finish`] can refuse those that nothing has read.
+/// The parameters of a connection string. Each parameter is taken out when it is read, so that [`Self::finish`] can refuse those
+/// that nothing has read.
 #[derive(Default)]
 pub(crate) struct Parameters {
     values: BTreeMap<String, Vec<u8>>,
@@ -82,7 +83,7 @@ impl Parameters {
         }
     }
 
-    /// Returns `None` for a name that no parameter could have.
+    /// Sets a parameter. Returns `None` for a name that no parameter could have.
     fn set(&mut self, name: &str, value: Vec<u8>) -> Option<()> {
         if !name
             .bytes()
@@ -111,7 +112,7 @@ impl Parameters {
         Some(())
     }
 
-    /// An empty value stands for the default.
+    /// Takes a parameter's raw value. An empty value stands for the default, and gives `None`.
     pub(crate) fn take_bytes(&mut self, name: &str) -> Option<Vec<u8>> {
         self.values.remove(name).filter(|value| !value.is_empty())
     }
@@ -176,7 +177,8 @@ fn invalid(name: &str) -> DatabaseError {
     DatabaseError::Unusable(format!("{name}: the value is not valid"))
 }
 
-/// For libpq, an `@` after a slash belongs to the database or the query. But generated passwords often have a slash.
+/// Splits a URL into its credentials and the rest. For libpq, an `@` after a slash belongs to the database or the query. But
+/// generated passwords often have a slash.
 fn split_credentials(url: &str) -> (&str, &str) {
     let Some((credentials, rest)) = url.split_once('@') else {
         return ("", url);

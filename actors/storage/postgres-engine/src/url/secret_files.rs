@@ -4,7 +4,7 @@ use std::{fs, mem, os::unix::fs::PermissionsExt as _, path::Path};
 
 use crate::DatabaseError;
 
-/// Like libpq, refuses a file that everybody can read.
+/// Reads a file with a secret. Like libpq, refuses a file that everybody can read.
 pub(crate) fn read_private(parameter: &str, path: &Path) -> Result<Vec<u8>, DatabaseError> {
     if fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o037 != 0) {
         return Err(DatabaseError::Unusable(format!(

@@ -20,7 +20,8 @@ pub struct LazyDatabase<D> {
 }
 
 impl<D> LazyDatabase<D> {
-    /// `open` connects and makes all checks of a start. An error other than [`StoreError::Unavailable`] keeps a node from starting.
+    /// Wraps a database that is opened later. `open` connects and makes all checks of a start. An error other than
+    /// [`StoreError::Unavailable`] keeps a node from starting.
     #[must_use]
     pub fn new(open: impl Fn() -> Result<D, StoreError> + Send + Sync + 'static) -> Self {
         Self {

@@ -1,9 +1,9 @@
-//! Merges the scans of several shards in key order. Of equal keys it gives one.
+//! Merges the scans of several shards in key order. A key that occurs in several scans is returned once.
 
 use bytes::Bytes;
 use store::engine::{Row, Scan, StoreError};
 
-/// What a scan gives.
+/// An item of a scan, which has a key to sort by.
 pub(super) trait Keyed {
     fn key(&self) -> &Bytes;
 }

@@ -23,7 +23,7 @@ impl ShardSet {
     pub(super) fn open_available(self: &Arc<Self>) -> Result<(), StoreError> {
         let mut results = vec![(MAIN, Ok(self.main.database.progress(None)?))];
 
-        // All are asked at once, and a thread that waits for a frozen server is left behind.
+        // All shards are asked at once, and a thread that waits for a frozen server is left behind.
         let mut answers = Vec::new();
         for index in self.indexes().skip(1) {
             let (sender, answer) = mpsc::channel();
@@ -48,7 +48,7 @@ impl ShardSet {
             ));
         }
 
-        // After the wait, which would otherwise count as silence of the shards that have answered.
+        // Record the results only after the wait, which would otherwise count as silence of the shards that have answered.
         for (index, progress) in results {
             let shard = self.shard(index);
             match progress.and_then(|progress| self.begin_at(index, &progress)) {

@@ -86,7 +86,7 @@ fn is_behind(own: &Residence, name: &str, other: &Residence) -> bool {
         return own.number < other.number && (has_tenant || is_handed_over);
     }
 
-    // The shard was taken back into the middle of this move.
+    // Detect a shard that was restored to a time in the middle of this move.
     match (&own.stage, &other.stage) {
         (Stage::Arriving(_), Stage::Purging(_) | Stage::Gone(_)) => is_handed_over,
         (Stage::Leaving(_), Stage::Here) => true,

@@ -33,7 +33,7 @@ use crate::{
 
 pub(crate) struct ShardedSnapshot {
     set: Arc<ShardSet>,
-    /// From before any of the snapshots began.
+    /// The placement of tenants, as it was before any of the snapshots began.
     placement: Arc<Placement>,
     parts: Vec<Part>,
     homes: RefCell<HashMap<TenantId, usize>>,
@@ -46,9 +46,9 @@ struct Part {
     snapshot: Box<dyn Snapshot>,
     /// Whether the shard had an outage when the snapshot was taken.
     is_down: bool,
-    /// Whether its layout is that of the placement.
+    /// Whether this shard's layout in the snapshot equals its layout in `placement`.
     is_as_known: OnceCell<bool>,
-    /// The tenants of which it may have rows that do not count, in order.
+    /// The tenants of which this shard may have leftover rows that must be ignored, in order.
     strays: OnceCell<Vec<TenantId>>,
 }
 

@@ -1,4 +1,4 @@
-//! The committer of a shard: evaluates batches one after another, and commits them together. All of it blocks.
+//! The committer of a shard: evaluates batches one after another, and commits them together. All its functions block.
 
 use std::{
     collections::{HashMap, HashSet, VecDeque},
@@ -31,13 +31,13 @@ pub(super) struct Committer {
     last: HashMap<u64, (u64, Verdict)>,
 }
 
-/// What the committer knows without reading. A copy is cheap, and returns if a commit is refused.
+/// What the committer knows without reading. A copy is cheap, and is restored if a commit is refused.
 #[derive(Clone)]
 pub(super) struct Memory {
     pub(super) sequence: u64,
     pub(super) layout: Layout,
     pub(super) locks: Arc<Locks>,
-    /// Transactions that must not be decided. The next epoch needs no such list, because it decides none of this one.
+    /// Transactions that must not be decided. The next epoch needs no such list, because it decides no transaction of this epoch.
     pub(super) aborted: Arc<HashSet<TransactionId>>,
     /// The tenants that are leaving.
     pub(super) moves: HashMap<TenantId, MoveWatch>,
@@ -80,7 +80,7 @@ impl Committer {
     /// Makes at least one commit, and gives `send` each entry.
     ///
     /// # Errors
-    /// If it must not commit again.
+    /// Fails if this committer must not commit again.
     pub(super) fn commit_all(
         &mut self,
         batches: Vec<Submitted>,
@@ -133,7 +133,7 @@ impl Committer {
                 continue;
             }
 
-            // A repetition may wait behind it.
+            // Record the batch now, because a duplicate of it may be waiting in the same queue.
             self.last
                 .insert(origin.process, (origin.number, Verdict::Unknown));
             group.add(&batch);

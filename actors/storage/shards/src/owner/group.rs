@@ -26,7 +26,7 @@ use crate::{
     request::{Batch, PreparedKey, Request, Response},
 };
 
-/// A group takes no further request when it has so many bytes.
+/// A group takes no further request when it has this many bytes.
 const ENOUGH_BYTES: usize = 8 << 20;
 
 pub(super) struct Group<'c> {
@@ -40,9 +40,9 @@ pub(super) struct Group<'c> {
     bytes: usize,
     commands: u64,
     changes: Vec<Committed>,
-    /// Of the tenants that are leaving.
+    /// The keys that this group has written of each tenant that is leaving the shard.
     pub(super) changed: BTreeMap<TenantId, ChangedKeys>,
-    /// The first one stops the whole group: commands would take it for damage.
+    /// The first failed read. It stops the whole group, because commands would take a failed read for damaged data.
     failure: OnceLock<StoreError>,
     usage_key: Key,
 }
@@ -60,7 +60,7 @@ pub(super) struct FinishedGroup {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {
     Own,
-    /// Its tenant is about to leave.
+    /// The key's tenant is about to leave the shard, so its writes are held.
     Held,
     Foreign,
 }
@@ -137,7 +137,7 @@ impl<'c> Group<'c> {
         Response::Busy
     }
 
-    /// A task must not overtake one of its tenant that was turned away.
+    /// Performs one request. A task must not overtake an earlier task of its tenant that was turned away.
     fn perform(
         &mut self,
         request: &Request,
@@ -243,7 +243,8 @@ impl<'c> Group<'c> {
         }
     }
 
-    /// The main shard has these keys itself, where they may be locked.
+    /// The cached value of a key that is mirrored from the main shard. `None` on the main shard, which has these keys itself, and
+    /// where they may be locked.
     fn mirrored(&self, key: &Key) -> Option<Option<Bytes>> {
         if self.shard == MAIN {
             return None;
@@ -281,7 +282,7 @@ impl<'c> Group<'c> {
         Ok(())
     }
 
-    /// Tells of a write those who need to know: all nodes, and the move of its tenant.
+    /// Records a write for those that need to know of it: all nodes if the key is announced, and the move of its tenant.
     pub(super) fn note(&mut self, tenant: TenantId, write: &Write) {
         if is_announced(&write.0) {
             self.entry.announced.push(write.clone());
@@ -311,7 +312,7 @@ impl<'c> Group<'c> {
         Ok(())
     }
 
-    /// Returns the number of the last command.
+    /// Counts a request if it is a command, and returns the sequence number of the last command.
     pub(super) fn count(&mut self, is_command: bool) -> u64 {
         self.commands += u64::from(is_command);
         self.memory.sequence += u64::from(is_command);

@@ -24,7 +24,7 @@ use crate::{
 #[derive(Clone, Default)]
 pub(super) struct Locks {
     by_transaction: HashMap<TransactionId, Arc<Lock>>,
-    /// With the number of transactions, which is one for [`LockMode::Write`].
+    /// The lock mode of each locked key, with the number of transactions that hold it, which is one for [`LockMode::Write`].
     by_key: HashMap<Key, (LockMode, usize)>,
 }
 
@@ -61,7 +61,7 @@ impl Locks {
 }
 
 impl Group<'_> {
-    /// Takes all keys or none, and never waits, so transactions cannot deadlock.
+    /// Locks the keys for a transaction. Takes all keys or none, and never waits, so transactions cannot deadlock.
     pub(super) fn prepare(&mut self, id: TransactionId, lock: &Lock) -> Result<Response, StoreError> {
         let is_free = |(key, mode): &(Key, LockMode)| {
             self.access(KeyHome::of(key)) == Access::Own && self.memory.locks.allow(key, *mode)
@@ -80,7 +80,7 @@ impl Group<'_> {
     }
 
     pub(super) fn finish_prepared(&mut self, id: TransactionId, writes: &[Write]) -> Response {
-        // Without the lock, the writes were made already.
+        // If the transaction has no lock here any more, its writes have been made already.
         if !self.memory.locks.by_transaction.contains_key(&id) {
             return Response::Done;
         }
@@ -101,7 +101,7 @@ impl Group<'_> {
         task: &Task,
         prepared: &[PreparedKey],
     ) -> Result<Response, StoreError> {
-        // Otherwise its locks may have been ended.
+        // Refuse a transaction from an earlier epoch, or one that was aborted: its locks may have been released.
         if epoch != self.entry.epoch || self.memory.aborted.contains(&id) {
             return Ok(Response::Busy);
         }

@@ -19,14 +19,14 @@ use crate::{
 /// How long the writes of a tenant are held. The last two commits of a move follow within two seconds.
 const HOLD_LIMIT: Duration = Duration::from_millis(1500);
 
-/// A move without a step for so long has lost its node.
+/// A move without a step for this long has lost the node that was running it.
 const SILENCE_LIMIT: Duration = Duration::from_secs(20);
 
-/// What an owner knows of a tenant that is leaving. The next one begins without a hold.
+/// What an owner knows of a tenant that is leaving. The next owner begins without a hold.
 #[derive(Clone, Copy)]
 pub(super) struct MoveWatch {
     heard: Instant,
-    /// The attempt, and when it began.
+    /// The attempt that holds the tenant's writes, and when the hold began.
     hold: Option<(u64, Instant)>,
 }
 
@@ -59,7 +59,7 @@ impl Group<'_> {
             (MoveStep::Expect(source), None | Some(Stage::Gone(_))) if number > last => {
                 Stage::Arriving(source.clone())
             }
-            // It has arrived, and may have left since.
+            // The tenant has already arrived, and may have left again since.
             (MoveStep::Arrive, _) if number < last => return Ok(Response::Done),
             _ if number != last => return Ok(Response::Outdated),
             (MoveStep::Arrive, Some(Stage::Here)) => return Ok(Response::Done),
@@ -73,7 +73,7 @@ impl Group<'_> {
             (MoveStep::Arrive, Some(Stage::Arriving(_))) => Stage::Here,
             (MoveStep::Discard, Some(Stage::Arriving(source))) => Stage::Purging(source),
 
-            // These are no commands: no object is deleted, and no node drops the tenant's key.
+            // Imported writes are not commands: no object is deleted, and no node drops the tenant's key.
             (MoveStep::Import(writes), Some(Stage::Arriving(_))) => {
                 writes.iter().for_each(|write| self.write(write.clone()));
                 return Ok(Response::Done);

@@ -7,7 +7,7 @@ use store::{
     record::{self, bucket::BucketUsage},
 };
 
-/// What commands read: they stop at zero and at the largest number, and are far from both here.
+/// The count that commands are shown. Commands saturate at zero and at the largest number, and this value is far from both.
 const MIDDLE: u64 = 1 << 63;
 
 pub(super) fn shown_to_commands() -> Result<Option<Bytes>, StoreError> {
@@ -17,12 +17,13 @@ pub(super) fn shown_to_commands() -> Result<Option<Bytes>, StoreError> {
     })
 }
 
-/// Adds to the count of a shard what a command has changed of [`shown_to_commands`]. Twice the middle is zero.
+/// Adds to the count of a shard what a command has changed of [`shown_to_commands`]. Adding the middle a second time cancels it,
+/// because the sum wraps around.
 pub(super) fn add_change(stored: Option<Bytes>, written: Option<Bytes>) -> Result<Option<Bytes>, StoreError> {
     sum(vec![stored, written, shown_to_commands()?])
 }
 
-/// A damaged count is left out, as commands would.
+/// Adds up encoded counts. A damaged count is left out, as commands would leave it out.
 pub(crate) fn sum(counts: Vec<Option<Bytes>>) -> Result<Option<Bytes>, StoreError> {
     let counts = counts
         .iter()

@@ -18,7 +18,7 @@ use tokio::{
 use super::StoreCaller;
 use crate::request::{Request, Response};
 
-/// A batch takes no further request when it has so many bytes.
+/// A batch takes no further request when it has this many bytes.
 const BATCH_BYTES: usize = 4 << 20;
 
 /// A task that is still turned away after this time gets a temporary error.
@@ -26,7 +26,7 @@ const PARK_LIMIT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Lanes {
     state: Mutex<State>,
-    /// One for each lane.
+    /// For each lane, the signal that it has got a request.
     filled: Vec<Notify>,
     /// Set when the store is closed, and all its tasks are answered.
     pub(crate) is_finished: watch::Sender<bool>,
@@ -52,13 +52,13 @@ pub(crate) struct Waiting {
     pub(crate) request: Arc<Request>,
     pub(crate) bytes: usize,
     pub(crate) caller: Caller,
-    /// When it was first turned away.
+    /// When the request was first turned away by a shard.
     parked_at: Option<Instant>,
 }
 
 pub(crate) enum Caller {
     Store(TenantId, StoreCaller),
-    /// A transaction or a move.
+    /// The request comes from a transaction or a move, not from a caller of the store.
     Shards(oneshot::Sender<Result<Response, ProposeError>>),
 }
 
@@ -115,7 +115,7 @@ impl Lanes {
         self.state.lock().limits = limits.clone();
     }
 
-    /// Adds a task of a tenant behind its other ones. Without any, `guess` names its shard.
+    /// Adds a task of a tenant behind the tenant's other tasks. If there are none, `guess` names the tenant's shard.
     pub(crate) fn push_for(&self, tenant: TenantId, waiting: Waiting, guess: impl FnOnce() -> usize) {
         let mut state = self.state.lock();
         if let Some(parked) = state.parked.get_mut(&tenant) {
@@ -131,7 +131,7 @@ impl Lanes {
         self.push_locked(&mut self.state.lock(), shard, waiting);
     }
 
-    /// A full lane refuses it, unless it has no size: such requests free space, or end locks.
+    /// Adds a request to a lane. A full lane refuses the request, unless it has no size: such requests free space, or end locks.
     fn push_locked(&self, state: &mut State, shard: usize, waiting: Waiting) {
         let (Some(lane), Some(filled)) = (state.lanes.get_mut(shard), self.filled.get(shard)) else {
             return;
@@ -189,7 +189,7 @@ impl Lanes {
         }
     }
 
-    /// Parks tasks that a shard has turned away, and the later ones of their tenants. Returns those tenants.
+    /// Parks tasks that a shard has turned away, and the later tasks of their tenants. Returns those tenants.
     pub(crate) fn park(&self, shard: usize, turned_away: Vec<Waiting>) -> Vec<TenantId> {
         if turned_away.is_empty() {
             return Vec::new();
