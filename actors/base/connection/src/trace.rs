@@ -223,7 +223,7 @@ impl TraceWriter {
             }
             TracedProtocol::ManageSieve => MAX_REPLY_LINES,
             TracedProtocol::Pop3 if is_continued => 0,
-            // After the first line there is a message, or a long list.
+            // In POP3, a message or a long list follows the first line of a reply, so only that line is shown.
             TracedProtocol::Pop3 => 1,
             TracedProtocol::Imap => {
                 let lines = self.framing.replies(output);

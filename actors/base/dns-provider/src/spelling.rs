@@ -11,9 +11,9 @@ pub(crate) const MAX_STRING: usize = 255;
 /// How the three digits after a backslash are read.
 #[derive(Clone, Copy)]
 pub(crate) enum Escapes {
-    /// As in a zone file. RFC 1035 §5.1
+    /// Decimal digits, as in a zone file. RFC 1035 §5.1
     Decimal = 10,
-    /// As Route 53 writes escapes.
+    /// Octal digits, as Route 53 writes them.
     Octal = 8,
 }
 

@@ -38,17 +38,17 @@ impl Word for ActorPath {
 /// An actor.
 #[derive(Serialize, JsonSchema)]
 pub struct ActorRow {
-    /// Its path.
+    /// The actor's path in the supervision tree.
     pub path: String,
     class: &'static str,
     phase: &'static str,
-    /// Why it does not run.
+    /// Why the actor does not run.
     reason: Option<String>,
     since: Option<Time>,
     restarts: u32,
-    /// Messages that wait for it.
+    /// Messages that wait in the actor's mailbox.
     depth: u64,
-    /// How long the oldest of them has waited.
+    /// How long the oldest message in the actor's mailbox has waited.
     oldest: Option<Milliseconds>,
     handled: u64,
     /// The mean time to handle a message, and the longest.
@@ -128,9 +128,9 @@ pub struct ActorShow {
 pub struct ActorDetails {
     #[serde(flatten)]
     row: ActorRow,
-    /// What the message is about that it handles.
+    /// What the message that the actor is handling is about.
     subject: Option<String>,
-    /// Its state as it reports it; null if it does not answer.
+    /// The actor's state as the actor reports it; null if it does not answer.
     state: Option<serde_json::Value>,
     notes: Vec<String>,
 }

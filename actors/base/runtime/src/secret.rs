@@ -32,7 +32,7 @@ static CHANGES: LazyLock<watch::Sender<()>> = LazyLock::new(watch::Sender::defau
 #[derive(Clone, Debug, Default)]
 pub struct SecretState {
     value: Option<Secret>,
-    /// When it was last read successfully.
+    /// When the secret was last read successfully.
     pub read: Option<Timestamp>,
     /// When its value was first seen.
     pub changed: Option<Timestamp>,

@@ -23,7 +23,7 @@ pub struct SecretRow {
     pub state: &'static str,
     /// Where the secret is.
     pub reference: String,
-    /// When it was last read successfully.
+    /// When the secret was last read successfully.
     pub read: Option<Time>,
     /// Why the last attempt failed.
     pub error: Option<String>,

@@ -48,7 +48,7 @@ const MAX_DATAGRAM: usize = 1_432;
 
 /// Messages to the sender, from its own timer.
 pub enum Msg {
-    /// It is time to send.
+    /// The interval has passed: send the recorded values to StatsD.
     Tick,
 }
 

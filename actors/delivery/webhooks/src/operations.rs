@@ -215,9 +215,9 @@ pub struct WebhookRow {
     events: Vec<&'static str>,
     enabled: bool,
     disabled_reason: Option<String>,
-    /// Whether it gets the text of messages.
+    /// Whether the webhook gets the text of messages.
     text: bool,
-    /// Whether it may have http and a private address.
+    /// Whether the webhook may use http and a private address.
     private: bool,
     created: Time,
     /// Null if it gets the events of the server and of all tenants.

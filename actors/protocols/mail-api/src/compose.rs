@@ -76,13 +76,13 @@ pub struct MailSend {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Attachment {
-    /// Its name.
+    /// The file's name.
     name: String,
-    /// Its media type without parameters (application/octet-stream).
+    /// The file's media type without parameters (application/octet-stream).
     r#type: Option<String>,
-    /// Its octets in base64.
+    /// The file's content in base64.
     content: String,
-    /// For an image that the HTML shows as "cid:" and this.
+    /// The Content-ID of an inline image, which the HTML refers to with a "cid:" URL.
     content_id: Option<String>,
 }
 

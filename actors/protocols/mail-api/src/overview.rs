@@ -27,7 +27,7 @@ const SYSTEM_FLAGS: [(&str, SystemFlags); 5] = [
 /// A message in a mailbox.
 #[derive(Serialize, JsonSchema)]
 pub struct MailOverview {
-    /// It changes when the message is moved.
+    /// The message's id, which changes when the message is moved.
     id: String,
     received: Time,
     /// The address of the first author.

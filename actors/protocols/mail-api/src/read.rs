@@ -49,7 +49,7 @@ pub struct DecodedMail {
     reply_to: Vec<String>,
     /// All text/plain parts that are not attachments.
     text: Option<String>,
-    /// The same for text/html, as the sender wrote it: it may have scripts.
+    /// All text/html parts that are not attachments, as the sender wrote them: they may have scripts.
     html: Option<String>,
     /// Whether something is left out because of a limit. The raw message has everything.
     truncated: bool,
@@ -60,7 +60,7 @@ pub struct DecodedMail {
 /// A header field.
 #[derive(Serialize, JsonSchema)]
 struct DecodedField {
-    /// In lower case.
+    /// The field's name, in lower case.
     name: String,
     value: String,
 }
@@ -68,14 +68,14 @@ struct DecodedField {
 /// A part with content. An attached message is one part.
 #[derive(Serialize, JsonSchema)]
 struct PartOverview {
-    /// Its number, from 1.
+    /// The part's number, from 1.
     part: usize,
     r#type: String,
     /// The name of the file, without directories.
     name: Option<String>,
-    /// False if it is in text or html.
+    /// False if the part is included in the message's text or html.
     attachment: bool,
-    /// With its transfer encoding.
+    /// The part's size with its transfer encoding.
     encoded_size: Octets,
     charset: Option<String>,
     content_id: Option<String>,

@@ -62,9 +62,9 @@ pub struct MailSendRaw {
 /// A message that is durable in the queue.
 #[derive(Default, Serialize, JsonSchema)]
 pub struct SentMail {
-    /// Its id in the queue and in trails; null after a dry run.
+    /// The message's id in the queue and in trails; null after a dry run.
     message: Option<String>,
-    /// Its Message-ID field.
+    /// The message's Message-ID field.
     message_id: Option<String>,
     /// The id of the copy.
     kept: Option<String>,

@@ -39,7 +39,7 @@ impl Word for ScriptName {
 #[derive(Serialize, JsonSchema)]
 pub struct ScriptRow {
     name: String,
-    /// Whether it runs for new mail.
+    /// Whether the script runs for new mail.
     active: bool,
 }
 

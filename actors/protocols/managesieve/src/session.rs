@@ -205,7 +205,7 @@ async fn execute(
             why => temporary(why),
         })?;
     parts.logins.directory.script_failures.forget(account);
-    // Record the change in the account's history, because whoever steals a password often adds a redirect.
+    // Record the change in the account's access history, because whoever steals a password often adds a redirect.
     parts
         .logins
         .recorder

@@ -123,7 +123,7 @@ impl Invocation {
         }
 
         let running = endpoint.operation.start(&client.context, &call, &fields);
-        // Free the content here: the operation has its own copy of the content, which may be a whole message.
+        // Free the content here: the operation has its own copy, and the content may be a whole message.
         for content in endpoint.fields.iter().filter(|field| field.has_format(TEXT)) {
             fields.remove(&content.name);
         }

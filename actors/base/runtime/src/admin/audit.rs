@@ -97,7 +97,7 @@ pub struct AuditDetails {
     what: String,
     touches: u64,
     outcome: &'static str,
-    /// Why it failed, or why its outcome is not known.
+    /// Why the change failed, or why its outcome is not known.
     why: Option<String>,
     took: Option<Milliseconds>,
     undo: Option<String>,

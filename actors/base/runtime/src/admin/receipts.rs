@@ -108,7 +108,7 @@ fn add_code(answer: JsonAnswer, operation: &str, mut parameters: Parameters) -> 
     let Some(Value::Object(receipt)) = whole.get_mut("receipt") else {
         return Ok(answer);
     };
-    // The same spelling as the `operationId` in OpenAPI.
+    // The code has the same spelling as the `operationId` in OpenAPI.
     receipt.insert("code".to_owned(), operation.replace([' ', '-'], "_").into());
     receipt.insert("parameters".to_owned(), parameters.into());
     protocol::answer(&whole)

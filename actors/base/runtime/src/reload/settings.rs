@@ -31,7 +31,7 @@ pub struct UsualSettingRow {
     choices: Vec<&'static str>,
     title: &'static str,
     group: &'static str,
-    /// Why it cannot be changed here, and what to do instead.
+    /// Why the setting cannot be changed here, and what to do instead.
     locked: Option<String>,
 }
 

@@ -158,8 +158,8 @@ impl LogWriter {
         self.flush()?;
         self.files.sync(&file_name(self.tail.file))?;
         self.synced = self.tail.offset;
-        // Without this mark, damage to the last records would look like an interrupted write. It is not synced; the
-        // next record overwrites it with the same octets.
+        // Without this mark, damage to the last records would look like an interrupted write. It is not synced; the next record
+        // overwrites it with the same bytes.
         format::put_mark(&mut self.buffer, self.tail.salt, self.synced);
         self.write_buffer()?;
         Ok(Some(started.elapsed()))

@@ -42,7 +42,7 @@ pub struct EdgeAdd {
 /// An edge that may join.
 #[derive(Serialize, JsonSchema)]
 pub struct InvitedEdge {
-    /// For `edge join`. It works once.
+    /// The token for `edge join`. It works once.
     token: String,
     expires: Time,
     notes: Vec<String>,

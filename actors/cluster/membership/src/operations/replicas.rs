@@ -42,7 +42,7 @@ struct ReplicaRow {
     /// The log entry at which it was read.
     index: Option<u64>,
     records: Option<u64>,
-    /// Its hash, or why it has none.
+    /// The hash of the node's store, or why there is none.
     detail: String,
 }
 

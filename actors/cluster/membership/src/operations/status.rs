@@ -48,7 +48,7 @@ struct MemberRow {
     behind: Option<u64>,
     disk_free: Option<Octets>,
     sync_p99: Option<Milliseconds>,
-    /// Its clock minus that of the node that has answered.
+    /// The member's clock minus the clock of the node that has answered.
     clock_offset_ms: Option<i64>,
     sessions: Option<u64>,
     address: String,

@@ -77,7 +77,7 @@ pub enum BlobSource {
     Message(MailboxKey, Uid),
     /// A blob of the tenant.
     Stored(BlobRef),
-    /// In memory.
+    /// The blob's bytes are in memory.
     Bytes(Bytes),
 }
 

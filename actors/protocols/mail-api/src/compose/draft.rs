@@ -52,7 +52,7 @@ pub struct MailDraft {
 /// A draft that is stored.
 #[derive(Serialize, JsonSchema)]
 pub struct SavedDraft {
-    /// Its id in JMAP; null after a dry run.
+    /// The draft's id in JMAP; null after a dry run.
     email: Option<String>,
     subject: Option<String>,
     to: Vec<String>,

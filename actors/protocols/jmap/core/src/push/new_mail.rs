@@ -31,7 +31,7 @@ const DELIVERY: Delivery<'static> = Delivery::new(Urgency::High)
     .with_topic("new-mail");
 
 const RETRIES: Backoff = Backoff::new(Duration::from_secs(15), Duration::from_mins(15));
-/// With [`RETRIES`], a push is given up after about an hour.
+/// The most consecutive failures of a push. With the backoff in [`RETRIES`], a push is given up after about an hour.
 const MAX_FAILURES: u32 = 10;
 
 /// An inbox, and the UID of its next message.

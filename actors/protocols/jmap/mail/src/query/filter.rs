@@ -233,7 +233,7 @@ pub(super) struct EmailSearch<'e> {
     pub(super) emails: &'e Emails,
     limit: SearchLimit,
     tests: usize,
-    /// One for each of the filter's texts, in the same order.
+    /// One matcher for each of the filter's texts, in the same order.
     matchers: Vec<Matcher>,
     /// Cached results, by the memory address of the test and the thread.
     long_threads: HashMap<(usize, ThreadId), bool>,

@@ -118,7 +118,7 @@ impl SearchMail {
         let mut total = None;
         let mut after = self.cursor.clone();
         for _ in 0..MAX_PAGES {
-            // One more than is wanted tells whether there is a next page.
+            // One extra message is requested, to find out whether there is a next page.
             let fields = json!({
                 "search": self.query.as_ref().map(|query| query.replace(QUOTATION_MARKS, "\"")),
                 "from": self.from,

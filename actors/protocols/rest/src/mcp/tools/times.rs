@@ -45,7 +45,7 @@ impl Zone {
         Ok(of_instant(self.0.to_timestamp(midnight)?))
     }
 
-    /// As in RFC 3339, with the offset of this zone.
+    /// Formats a time as in RFC 3339, with the offset of this zone.
     pub(super) fn show(&self, time: Timestamp) -> String {
         let instant = to_instant(time);
         instant.display_with_offset(self.0.to_offset(instant)).to_string()
