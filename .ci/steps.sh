@@ -296,19 +296,19 @@ step_mail() {
 step_filters() {
     need_clients
     need_pyspf
-    interop interop/{events.py,certificates.py,mistaken_files.py,authentication.py,scanners.py,managesieve.sh} differential/sieve.py
+    interop interop/{events.py,certificates.py,deployment/mistaken_files.py,authentication.py,scanners.py,managesieve.sh} differential/sieve.py
 }
 
 step_irregular() {
     need_clients
     need_debian libfaketime
-    interop differential/irregular.py interop/{sendmail.py,account_rules.py,resolvers.py,old_tls.py}
+    interop differential/irregular.py interop/{sendmail.py,access/account_rules.py,resolvers.py,old_tls.py}
 }
 
 step_sending() {
     need_clients jmap
     need_exim
-    interop differential/sending.py interop/{routes.py,pauses.py,outcomes.py,neighbours.py,masks.py,answers.py,mask_property.py,send_through.py}
+    interop differential/sending.py interop/outbound/{routes.py,pauses.py,outcomes.py,neighbours.py,masks.py,answers.py,mask_property.py,send_through.py}
 }
 
 need_private_internet() {
@@ -320,37 +320,37 @@ need_private_internet() {
 
 step_edge() {
     need_private_internet
-    interop interop/{edge.py,edge_faults.py}
+    interop interop/deployment/{edge.py,edge_faults.py}
 }
 
 step_edge_faults() {
     need_private_internet
     use_new_seed
-    EDGE_FAULTS=200 interop interop/edge_faults.py
+    EDGE_FAULTS=200 interop interop/deployment/edge_faults.py
 }
 
 step_renaming() {
     need_private_internet
     need_debian certbot:certbot
-    interop interop/renaming.py
+    interop interop/deployment/renaming.py
 }
 
 step_installation() {
     need_private_internet
     need_debian nginx:nginx caddy:caddy apache2:apache2 knot:knotd pdns-server pdns-backend-sqlite3 rsync:rsync libfaketime
     need_conda traefik traefik
-    interop interop/{installation.py,lost_server.py,publishing.py,reports.py,refused_mail.py}
+    interop interop/deployment/{installation.py,lost_server.py,publishing.py} interop/monitoring/{reports.py,refused_mail.py}
 }
 
 step_hosted_dns() {
     need_private_internet
     need_python moto python
-    interop interop/hosted_dns.py
+    interop interop/deployment/hosted_dns.py
 }
 
 step_imap() {
     need_clients
-    interop interop/{fetching.py,restricted_imap.py}
+    interop interop/mailboxes/fetching.py interop/restrictions/restricted_imap.py
     tests/interop/imap_clients.py "$ANGARIUM" angarium
 }
 
@@ -360,19 +360,21 @@ step_clients_all() {
     tests/interop/imap_clients.py "$ANGARIUM"
     tests/differential/irregular.py "$ANGARIUM"
     tests/differential/sending.py "$ANGARIUM"
-    tests/interop/mask_property.py "$ANGARIUM" 2000
+    tests/interop/outbound/mask_property.py "$ANGARIUM" 2000
     step_attacks
 }
 
 step_groupware() {
     need_clients groupware
-    interop interop/{dav_clients.py,scheduling.py,activesync.py,invitations.py,meeting_record.py,meeting_order.py,meeting_accounts.py,proposals.py,instances.py,reminders.py,feeds.py,winmail.py,restricted_dav.py}
+    interop interop/{dav_clients.py,scheduling.py,activesync.py} \
+        interop/calendars/{invitations,meeting_record,meeting_order,meeting_accounts,proposals,instances,reminders,feeds,winmail}.py \
+        interop/restrictions/restricted_dav.py
 }
 
 step_meetings() {
     need_debian thunderbird:thunderbird
     need_clients groupware
-    tests/interop/meetings.py "$ANGARIUM" "$@"
+    tests/interop/calendars/meetings.py "$ANGARIUM" "$@"
 }
 
 step_meetings_all() {
@@ -384,7 +386,8 @@ step_jmap() {
     need_clients jmap
     need_corpus
     export CORPUS=$CACHE/corpus
-    interop interop/jmap_{core,email,mailboxes,submission,groupware,restricted,clients}.py interop/{export,conversations,gmail_labels,signed_mail,inbox_categories}.py
+    interop interop/jmap_{core,email,mailboxes,submission,groupware,clients}.py interop/restrictions/jmap_restricted.py \
+        interop/export.py interop/mailboxes/{conversations,gmail_labels,signed_mail,inbox_categories}.py
 }
 
 # Alone, because the hostile tenant gets only the CPU time that is left over.
@@ -397,7 +400,7 @@ step_bucket_postgres() {
     need_debian "${TOOLS[@]}" postgresql
     need_conda seaweedfs weed
     need_clients
-    WEED=$(command -v weed) tests/interop/bucket_postgres.py "$ANGARIUM" "$@"
+    WEED=$(command -v weed) tests/interop/storage/bucket_postgres.py "$ANGARIUM" "$@"
 }
 
 step_bucket() {
@@ -410,13 +413,13 @@ step_bucket() {
 step_operations() {
     need_clients
     need_debian libfaketime
-    interop interop/{restart.py,lists.py,forwarding.py,kept_forwards.py,forwarded_authors.py,personal_data.py,encryption.py}
+    interop interop/{restart.py,lists.py,forwarding.py,personal_data.py,encryption.py} interop/outbound/{kept_forwards.py,forwarded_authors.py}
 }
 
 step_wrong_clock() {
     need_clients groupware
     need_debian libfaketime
-    interop interop/wrong_clock_{alert,queue,timers,backups}.py
+    interop interop/wrong_clock/wrong_clock_{alert,queue,timers,backups}.py
 }
 
 step_people() {
@@ -424,26 +427,26 @@ step_people() {
     need_tools
     need_npm oidc
     need_programs
-    interop interop/{chores.py,scim.py,directories.py,single_sign_on.py}
+    interop interop/people/{chores.py,scim.py,directories.py,single_sign_on.py}
 }
 
 step_guards() {
     need_debian "${DIRECTORIES[@]}"
     need_tools
     need_programs
-    interop interop/{strangers.py,end_of_access.py,credentials.py,restricted_credentials.py,budgets.py}
+    interop interop/access/{strangers.py,end_of_access.py,credentials.py,budgets.py} interop/restrictions/restricted_credentials.py
 }
 
 step_restrictions() {
     need_clients
-    interop interop/markers.py
+    interop interop/restrictions/markers.py
 }
 
 step_assistants() {
     need_python mcp
     need_npm mcp-clients
     need_programs
-    interop interop/mcp_{tools,clients}.py
+    interop interop/assistants/mcp_{tools,clients}.py
 }
 
 step_revocation() {
@@ -451,10 +454,10 @@ step_revocation() {
     need_clients jmap
 
     # The cluster runs by itself: a node that gets too little CPU time falls behind, and closes all its connections.
-    interop 'interop/revocation.py in_a_cluster'
-    interop 'interop/revocation.py '{on_a_shared_database,without_a_leader,without_the_database} \
-        'interop/revocation.py the_table_has_every_pair on_one_node on_postgres'
-    interop interop/restored_access.py
+    interop 'interop/access/revocation.py in_a_cluster'
+    interop 'interop/access/revocation.py '{on_a_shared_database,without_a_leader,without_the_database} \
+        'interop/access/revocation.py the_table_has_every_pair on_one_node on_postgres'
+    interop interop/access/restored_access.py
 }
 
 step_revocation_all() {
@@ -465,7 +468,7 @@ step_adoption() {
     [ "$(id -u)" -eq 0 ] || skip "Postfix and Dovecot need root"
     need_clients
     need_exim
-    interop 'interop/adoption.py maildir' interop/adoption_remote.py interop/adoption_exim.py interop/adoption_logs.py
+    interop 'interop/adoption/adoption.py maildir' interop/adoption/adoption_{remote,exim,logs}.py
 }
 
 step_adoption_sites() {
@@ -474,7 +477,7 @@ step_adoption_sites() {
     need_clients
     need_debian {postfix,dovecot}-{ldap,mysql,pgsql,sqlite} mariadb-server postgresql slapd procmail opendmarc amavisd-new redis-server socat procps
     need_debian_13
-    interop interop/adoption_sites.py interop/adoption_rehearsal.py interop/adoption_routing.py "interop/in_root.sh $CACHE/debian-13 adoption_sites.py"
+    interop interop/adoption/adoption_{sites,rehearsal,routing}.py "interop/adoption/in_root.sh $CACHE/debian-13 adoption_sites.py"
 }
 
 step_adoption_losses() {
@@ -482,15 +485,15 @@ step_adoption_losses() {
     unshare --net --mount --pid --fork true || skip "this machine forbids namespaces"
     need_clients
     need_debian {postfix,dovecot}-{ldap,sqlite} slapd socat procps
-    interop interop/adoption_dovecot.py interop/adoption_waivers.py interop/adoption_back.py
+    interop interop/adoption/adoption_{dovecot,waivers,back}.py
 }
 
 step_adoption_all() {
     [ "$(id -u)" -eq 0 ] || skip "Postfix and Dovecot need root"
     need_clients
     need_debian_13
-    interop 'interop/adoption.py mdbox' interop/adoption_faults.py
-    interop "interop/in_root.sh $CACHE/debian-13 "adoption_{dovecot,back}.py
+    interop 'interop/adoption/adoption.py mdbox' interop/adoption/adoption_faults.py
+    interop "interop/adoption/in_root.sh $CACHE/debian-13 "adoption_{dovecot,back}.py
 }
 
 # Runs `cargo test` with these arguments, and a PostgreSQL server for its stores.
@@ -498,7 +501,7 @@ test_on_postgres() (
     need_debian "${TOOLS[@]}" postgresql
     need_node
     cd "${CARGO_SOURCES:-.}" || exit
-    tests/interop/database.py cargo test --workspace --locked "${TIMED[@]}" "$@"
+    tests/interop/lib/database.py cargo test --workspace --locked "${TIMED[@]}" "$@"
 )
 
 step_postgres() {
@@ -506,7 +509,7 @@ step_postgres() {
     test_on_postgres --test conformance -- --ignored postgres
     need_conda seaweedfs weed
     need_clients
-    WEED=$(command -v weed) interop interop/postgres{,_recovery,_faults}.py interop/database_{hosts,urls}.py
+    WEED=$(command -v weed) interop interop/storage/postgres{,_recovery,_faults}.py interop/storage/database_{hosts,urls}.py
 }
 
 # Its nodes, databases and relays need most of a core. With less, their short time limits keep the nodes from recovering.
@@ -514,25 +517,25 @@ step_shard_faults() {
     need_debian "${TOOLS[@]}" postgresql
     need_conda seaweedfs weed
     need_clients
-    WEED=$(command -v weed) interop 'interop/shards_faults.py --rate 2 --only killed_owner lost_reply failover interrupted_move'
+    WEED=$(command -v weed) interop 'interop/storage/shards_faults.py --rate 2 --only killed_owner lost_reply failover interrupted_move'
 }
 
 step_shards() {
     need_debian "${TOOLS[@]}" postgresql
     need_conda seaweedfs weed
     need_clients
-    WEED=$(command -v weed) interop interop/shards.py
+    WEED=$(command -v weed) interop interop/storage/shards.py
 
     need_npm console
     need_page_tools
-    tests/interop/database.py node --test-reporter=spec tests/web/stories/shards.mjs
+    tests/interop/lib/database.py node --test-reporter=spec tests/web/stories/shards.mjs
 }
 
 step_shard_nodes() {
     TEST_SHARDS=1 test_on_postgres --test short -- --ignored panic_in_shard_actors
     need_clients
-    interop 'interop/shards_delivery.py each_node frozen_or_dead deliver_once' interop/shards_directory.py
-    interop 'interop/shards_nodes.py is_down settings one_index follower_lacks taken_back before_a_move two_tenants forgotten silent lost_quorum'
+    interop 'interop/storage/shards_delivery.py each_node frozen_or_dead deliver_once' interop/storage/shards_directory.py
+    interop 'interop/storage/shards_nodes.py is_down settings one_index follower_lacks taken_back before_a_move two_tenants forgotten silent lost_quorum'
 }
 
 step_patroni() {
@@ -540,14 +543,14 @@ step_patroni() {
     need_debian "${TOOLS[@]}" postgresql etcd-server procps:ps
     need_python patroni
     need_programs
-    interop interop/database_patroni.py
+    interop interop/storage/database_patroni.py
 }
 
 step_postgres_18() {
     need_debian "${TOOLS[@]}" pgbouncer libnss-wrapper procps:ps
     need_programs
     need_conda postgresql postgres
-    POSTGRES_PROGRAMS=$(dirname "$(command -v postgres)") interop interop/database_{hosts,urls}.py
+    POSTGRES_PROGRAMS=$(dirname "$(command -v postgres)") interop interop/storage/database_{hosts,urls}.py
 }
 
 step_database_faults() {
@@ -557,9 +560,9 @@ step_database_faults() {
     need_clients
 
     # In turn, for the same reason as in step_shard_faults.
-    WEED=$(command -v weed) interop interop/postgres_faults.py
-    WEED=$(command -v weed) interop interop/shards_faults.py
-    WEED=$(command -v weed) interop interop/shards_delivery.py interop/shards_nodes.py
+    WEED=$(command -v weed) interop interop/storage/postgres_faults.py
+    WEED=$(command -v weed) interop interop/storage/shards_faults.py
+    WEED=$(command -v weed) interop interop/storage/shards_delivery.py interop/storage/shards_nodes.py
 }
 
 step_upgrade_node() {
@@ -567,7 +570,7 @@ step_upgrade_node() {
     need_programs
     for commit in "${RELEASES[@]}"; do
         need_release "$commit"
-        tests/interop/upgrade.py "$ANGARIUM" "$PREVIOUS"
+        tests/interop/deployment/upgrade.py "$ANGARIUM" "$PREVIOUS"
     done
 }
 
@@ -588,8 +591,8 @@ step_upgrade_postgres() {
     # The first release had only the embedded store.
     for commit in "${RELEASES[@]:1}"; do
         need_release "$commit"
-        WEED=$(command -v weed) tests/interop/postgres_faults.py "$ANGARIUM" --previous "$PREVIOUS"
-        WEED=$(command -v weed) tests/interop/shards_faults.py "$ANGARIUM" --previous "$PREVIOUS" --rate 2 --only killed_owner move
+        WEED=$(command -v weed) tests/interop/storage/postgres_faults.py "$ANGARIUM" --previous "$PREVIOUS"
+        WEED=$(command -v weed) tests/interop/storage/shards_faults.py "$ANGARIUM" --previous "$PREVIOUS" --rate 2 --only killed_owner move
     done
 }
 
@@ -690,13 +693,13 @@ step_dashboards() {
 step_first_steps() {
     need_tools
     need_programs
-    tests/interop/first_steps.sh "$ANGARIUM"
+    tests/interop/deployment/first_steps.sh "$ANGARIUM"
 }
 
 step_release() {
     need_tools
     need_optimised release
-    tests/interop/first_steps.sh "$ANGARIUM"
+    tests/interop/deployment/first_steps.sh "$ANGARIUM"
 }
 
 step_clippy() {
@@ -740,7 +743,7 @@ step_monitoring() {
     need_debian prometheus:promtool graphite-carbon:carbon-cache
     need_conda jaeger-all-in-one jaeger-all-in-one
     need_clients otlp
-    interop interop/{alerts.py,traces.py,dashboards.py}
+    interop interop/{alerts.py,traces.py,monitoring/dashboards.py}
 }
 
 step_dist_libraries() {
@@ -752,7 +755,7 @@ step_dist_libraries() {
 step_dist() {
     need_tools
     need_optimised dist
-    tests/interop/first_steps.sh "$ANGARIUM"
+    tests/interop/deployment/first_steps.sh "$ANGARIUM"
 }
 
 # Only unpacked, so this also runs where containers are forbidden. `packages` installs it.
@@ -762,7 +765,7 @@ step_deb() {
 
     packaging/release.py "$RUN/deb" --program "$ANGARIUM"
     dpkg-deb --extract "$RUN"/deb/angarium_*.deb "$RUN/deb/root"
-    tests/interop/first_steps.sh "$RUN/deb/root/usr/bin/angarium"
+    tests/interop/deployment/first_steps.sh "$RUN/deb/root/usr/bin/angarium"
 }
 
 # Runs packages.py with these arguments.
@@ -788,9 +791,9 @@ step_release_files() {
     packaging/release.py "$files"
 
     dpkg-deb --extract "$files"/angarium_*.deb "$RUN/package"
-    tests/interop/first_steps.sh "$RUN/package/usr/bin/angarium"
+    tests/interop/deployment/first_steps.sh "$RUN/package/usr/bin/angarium"
     tar --extract --file "$files"/*-static.tar.gz --directory "$RUN"
-    tests/interop/first_steps.sh "$RUN"/angarium-*-static/angarium
+    tests/interop/deployment/first_steps.sh "$RUN"/angarium-*-static/angarium
     test_packages "$files" static first_steps
 }
 
@@ -812,5 +815,5 @@ step_cargo_install() {
     # Cargo warns about a root that is not in PATH. In a used target directory, it would keep the crates of another commit.
     local root=$RUN/cargo-install
     PATH=$root/bin:$PATH without_warnings cargo install --locked --git "file://$PWD" --root "$root" --target-dir "$root/target" angarium
-    tests/interop/first_steps.sh "$root/bin/angarium"
+    tests/interop/deployment/first_steps.sh "$root/bin/angarium"
 }

@@ -62,9 +62,9 @@ jobs:
       - name: Take the first steps with both programs
         run: |
           dpkg-deb --extract /tmp/files/*/angarium_*.deb /tmp/package
-          tests/interop/first_steps.sh /tmp/package/usr/bin/angarium
+          tests/interop/deployment/first_steps.sh /tmp/package/usr/bin/angarium
           tar --extract --file /tmp/files/*/*-static.tar.gz --directory /tmp
-          tests/interop/first_steps.sh /tmp/angarium-*-static/angarium
+          tests/interop/deployment/first_steps.sh /tmp/angarium-*-static/angarium
 
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:

@@ -21,8 +21,8 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "interop"))
 
-import ldap_servers
-from old_site import WAIVERS, NewServer, OldSite, deliver
+from lib import ldap_servers
+from lib.old_site import WAIVERS, NewServer, OldSite, deliver
 
 # adopt copies so many accounts at a time.
 PARALLEL = 4

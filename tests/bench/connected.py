@@ -17,7 +17,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "interop"))
 
-from providers import PROVIDER_PASSWORD, Provider
+from lib.providers import PROVIDER_PASSWORD, Provider
 from server import PASSWORD, Server, until
 
 SOURCES_PER_ACCOUNT = 10

@@ -19,8 +19,8 @@ from concurrent.futures import ThreadPoolExecutor
 from servers import cpu_ms_of, until
 
 # isort: split
-from database import Postgres
-from database_node import Node
+from lib.database import Postgres
+from lib.database_node import Node
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent / "day"))
 from mail import DOMAIN, compose

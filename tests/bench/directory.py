@@ -13,9 +13,9 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "interop"))
 
-import ldap_servers
-from ldap_servers import BASE, OpenLdap, person
-from organisation import Organisation
+from lib import ldap_servers
+from lib.ldap_servers import BASE, OpenLdap, person
+from lib.organisation import Organisation
 
 GROUP_SIZE = 100
 

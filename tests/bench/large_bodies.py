@@ -17,8 +17,8 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "interop"))
 
 import bucket
-from database import Postgres
-from database_node import ALICE, Node
+from lib.database import Postgres
+from lib.database_node import ALICE, Node
 from server import until
 
 MAX_COMMITS = 3

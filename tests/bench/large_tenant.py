@@ -19,7 +19,7 @@ from servers import PASSWORD, Angarium, Connection, Load, until
 from sharding import SESSIONS, Sharded
 
 # isort: split
-from database import Postgres
+from lib.database import Postgres
 
 DOMAIN = "large.test"
 PARALLEL_IMPORTS = 4

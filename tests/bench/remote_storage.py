@@ -19,8 +19,8 @@ from run import measure, table
 from servers import PASSWORD, USERS, Angarium, milliseconds, until
 
 # isort: split
-from database import Postgres
-from relay import Relay
+from lib.database import Postgres
+from lib.relay import Relay
 
 MESSAGES = 10_000
 OBJECTS = 3000

@@ -15,7 +15,7 @@ from scale import HASH, IMPORTED_AT_ONCE
 from servers import Angarium, cpu_ms_of, until
 
 # isort: split
-from database import Postgres
+from lib.database import Postgres
 
 TENANTS = 4
 MESSAGES = 8000

@@ -23,9 +23,9 @@ from random import Random
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "interop"))
 
 from clients import Smtp, plain_login
+from lib.scripted_server import USER, ScriptedServer
 from nameserver import A, serve_dns
 from postfix import Postfix
-from scripted_server import USER, ScriptedServer
 from server import PASSWORD, Server, own_loopback, until
 from server_forms import mixed_forms, single_forms
 

@@ -2,7 +2,7 @@
 
 import dataclasses
 
-from scripted_server import HANG_UP, answers
+from lib.scripted_server import HANG_UP, answers
 
 
 @dataclasses.dataclass

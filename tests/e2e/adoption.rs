@@ -1,4 +1,4 @@
-//! What an adoption needs of the server, with another Angarium as the source. `tests/interop/adoption.py` has Postfix and Dovecot.
+//! What an adoption needs of the server, with another Angarium as the source. `tests/interop/adoption/adoption.py` has Postfix and Dovecot.
 
 use std::fs;
 

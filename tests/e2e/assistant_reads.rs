@@ -1,4 +1,4 @@
-//! The bounds of the record of what assistants have read. `tests/interop/mcp_tools.py` tests its content, and the tools.
+//! The bounds of the record of what assistants have read. `tests/interop/assistants/mcp_tools.py` tests its content, and the tools.
 
 use std::time::{Duration, SystemTime};
 

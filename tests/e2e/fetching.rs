@@ -1,4 +1,4 @@
-//! Connected accounts through the life of their owner, with a second server as the provider. `tests/interop/fetching.py` has the
+//! Connected accounts through the life of their owner, with a second server as the provider. `tests/interop/mailboxes/fetching.py` has the
 //! faults of a provider.
 
 use std::time::Duration;

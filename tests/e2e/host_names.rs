@@ -1,4 +1,4 @@
-//! What becomes of an earlier host name as the days pass. `tests/interop/renaming.py` has the change itself, with certificates.
+//! What becomes of an earlier host name as the days pass. `tests/interop/deployment/renaming.py` has the change itself, with certificates.
 
 use std::{fs, os::unix::fs::PermissionsExt as _, time::Duration};
 

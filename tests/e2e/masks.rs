@@ -1,5 +1,5 @@
-//! Masked addresses through the life of an account. `masks.py`, `answers.py` and `mask_property.py` in `tests/interop` search outgoing
-//! mail for the real address.
+//! Masked addresses through the life of an account. `masks.py`, `answers.py` and `mask_property.py` in `tests/interop/outbound` search
+//! outgoing mail for the real address.
 
 use anyhow::{Context as _, Result};
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! How long deletions can be undone. `tests/interop/chores.py` undoes them.
+//! How long deletions can be undone. `tests/interop/people/chores.py` undoes them.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Each actor at both ends of the link to an edge panics under load, and clients of the edge must then reach home again.
 //!
 //! Home refuses the clients of an edge that have no public address, and on loopback none has. So the mail goes to home directly,
-//! and a client of the edge has got through when home has counted it and the edge has answered it. `tests/interop/edge.py` sends
+//! and a client of the edge has got through when home has counted it and the edge has answered it. `tests/interop/deployment/edge.py` sends
 //! mail through an edge.
 
 #![expect(clippy::indexing_slicing, reason = "JSON gives null for a missing field")]

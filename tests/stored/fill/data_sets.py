@@ -19,8 +19,8 @@ import basics
 import neighbours
 import traffic
 import users
-from providers import make_certificate
-from reports import tls_report
+from lib.providers import make_certificate
+from lib.tls_reports import tls_report
 from server import PASSWORD, until
 from webdav import event
 from writer import ALICE, BOB, FRIEND, SETTINGS, Writer, basic, letter

@@ -1,11 +1,11 @@
-// The shards in the console. It needs $TEST_POSTGRES, so it is not in all.mjs: tests/interop/database.py node FILE
+// The shards in the console. It needs $TEST_POSTGRES, so it is not in all.mjs: tests/interop/lib/database.py node FILE
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { story } from '../story.mjs';
 
 function database(name) {
   const server = process.env.TEST_POSTGRES;
-  assert(server, 'run this with tests/interop/database.py');
+  assert(server, 'run this with tests/interop/lib/database.py');
   execFileSync('psql', ['-Xq', '-c', `CREATE DATABASE ${name}`, `${server}/postgres`]);
   return `${server}/${name}`;
 }

@@ -1,5 +1,5 @@
 //! Each side against the real other one, and against one that breaks the rules. All of it is on loopback, so only an imitated edge
-//! can bring clients with public addresses. tests/interop/edge.py has the real thing.
+//! can bring clients with public addresses. tests/interop/deployment/edge.py has the real thing.
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},

@@ -1,4 +1,4 @@
-//! The engine in PostgreSQL: `tests/interop/database.py cargo test --workspace --test conformance -- --ignored postgres`
+//! The engine in PostgreSQL: `tests/interop/lib/database.py cargo test --workspace --test conformance -- --ignored postgres`
 
 use std::time::Duration;
 

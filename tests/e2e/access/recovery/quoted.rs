@@ -1,4 +1,4 @@
-//! A secret link that the other server quotes in its reply. `tests/interop/outcomes.py` has the one in a later bounce.
+//! A secret link that the other server quotes in its reply. `tests/interop/outbound/outcomes.py` has the one in a later bounce.
 
 use std::{net::Ipv4Addr, sync::Arc};
 

@@ -1,4 +1,4 @@
-//! Databases on the PostgreSQL server that `tests/interop/database.py COMMAND` starts for a command.
+//! Databases on the PostgreSQL server that `tests/interop/lib/database.py COMMAND` starts for a command.
 
 use std::{env, process::Command};
 

@@ -1,4 +1,4 @@
-//! tests/interop/database_urls.py compares many more URLs with psql.
+//! tests/interop/storage/database_urls.py compares many more URLs with psql.
 
 use net::Verification;
 
