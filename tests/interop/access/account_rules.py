@@ -8,9 +8,6 @@ Each check has a server of its own. Clients at different addresses use different
 import base64
 import contextlib
 import getpass
-import hashlib
-import hmac
-import http.client
 import imaplib
 import json
 import os
@@ -25,9 +22,11 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 from jmap import Jmap
+from lib.scripted_server import ScriptedServer, answers
+from lib.web_client import send_request
+from login_client import Wire, encode, scram_answers
 from nameserver import serve_dns
 from server import PASSWORD, Server, believe_next_clock, moved_clock, run_checks, until
-from sink import Sink
 from webdav import Dav, event
 
 ALICE, BOB, CAROL = "alice@example.org", "bob@example.org", "carol@example.net"
@@ -58,11 +57,10 @@ class Site(Server):
         self.serve()
 
     def logs_in(self, name, password=PASSWORD, source="127.0.0.1"):
-        with socket.create_connection(("127.0.0.1", self.ports["imap"]), 60, (source, 0)) as connection:
-            lines = connection.makefile("rb")
-            lines.readline()
-            connection.sendall(f'a LOGIN "{name}" "{password}"\r\n'.encode())
-            return next(line for line in lines if line.startswith(b"a ")).startswith(b"a OK")
+        wire = Wire(("127.0.0.1", self.ports["imap"]), source)
+        with wire.socket:
+            wire.ask(None, r"\* ")
+            return wire.ask(f'a LOGIN "{name}" "{password}"', "a ").startswith("a OK")
 
     def owner_of(self, name, password=PASSWORD):
         """The address of the account to which a name logs in."""
@@ -80,27 +78,19 @@ class Site(Server):
             self.tls.check_hostname = False
             smtp.starttls(context=self.tls)
             smtp.ehlo()
-            first = f"n={name},r=nonce"
-            code, challenge = smtp.docmd("AUTH", "SCRAM-SHA-256 " + encode("n,," + first))
+            first, final, last = scram_answers(name)
+            code, challenge = smtp.docmd("AUTH", "SCRAM-SHA-256 " + encode(first))
             assert code == 334, challenge
-            challenge = base64.b64decode(challenge).decode()
-            fields = dict(field.split("=", 1) for field in challenge.split(","))
-
-            salted = hashlib.pbkdf2_hmac("sha256", PASSWORD.encode(), base64.b64decode(fields["s"]), int(fields["i"]))
-            key = hmac.digest(salted, b"Client Key", "sha256")
-            last = f"c=biws,r={fields['r']}"
-            signature = hmac.digest(hashlib.sha256(key).digest(), f"{first},{challenge},{last}".encode(), "sha256")
-            proof = base64.b64encode(bytes(a ^ b for a, b in zip(key, signature, strict=True))).decode()
-            return smtp.docmd(encode(f"{last},p={proof}"))[0] == 334 and smtp.docmd("")[0] == 235
+            proof = final(base64.b64decode(challenge).decode())
+            return smtp.docmd(encode(proof))[0] == 334 and smtp.docmd(last)[0] == 235
 
     def api(self, method, path, body=None, token=None, source="127.0.0.1"):
         headers = {"Content-Type": "application/json", "Origin": f"http://127.0.0.1:{self.ports['web']}"}
         if token:
             headers["Authorization"] = f"Bearer {token}"
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.ports["web"], 60, (source, 0))) as web:
-            web.request(method, "/api/v1" + path, body and json.dumps(body), headers)
-            response = web.getresponse()
-            return response.status, json.loads(response.read() or "null")
+        address = ("127.0.0.1", self.ports["web"])
+        answer = send_request(address, method, "/api/v1" + path, body and json.dumps(body), headers, timeout=60, source=source)
+        return answer.status, answer.json()
 
     def logs_in_to_app(self, name, source="127.0.0.1"):
         status, answer = self.api("POST", "/session", {"address": name, "password": PASSWORD}, source=source)
@@ -136,10 +126,6 @@ class Site(Server):
         return [problem for problem in json.loads(done.stdout)["problems"] if problem["kind"] == kind]
 
 
-def encode(text):
-    return base64.b64encode(text.encode()).decode()
-
-
 @contextlib.contextmanager
 def running(program, *settings):
     with tempfile.TemporaryDirectory() as directory:
@@ -153,8 +139,9 @@ def running(program, *settings):
 @contextlib.contextmanager
 def running_with_refusing_hop(program, *settings):
     """A server whose next hop refuses gone@far.example and defers slow@far.example."""
-    hop = Sink(("127.0.0.1", 0))
-    hop.refusals = {"gone@far.example": b"550 5.7.1 Not wanted\r\n", "slow@far.example": b"451 4.3.0 Later\r\n"}
+    refuse = answers("RCPT", "550 5.7.1 Not wanted", lambda session: session.address() == "gone@far.example")
+    defer = answers("RCPT", "451 4.3.0 Later", lambda session: session.address() == "slow@far.example")
+    hop = ScriptedServer(refuse, defer, extensions=())
     route = ['routes."*".host=127.0.0.1', f'routes."*".port={hop.port}', 'routes."*".tls=none']
     with running(program, *route, f"outbound.dns={serve_dns(lambda *_: [])}", "alerts.postmaster=false", *settings) as site:
         yield site

@@ -4,12 +4,9 @@
 The protocols and mechanisms are compared with those in the source, so a new one fails until it has its place here.
 """
 
-import base64
 import hashlib
-import hmac
 import pathlib
 import re
-import socket
 import ssl
 import sys
 import tempfile
@@ -19,17 +16,11 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from lib import ldap_servers
 from lib.ldap_servers import OpenLdap, person
 from lib.organisation import at, run_in_organisation
+from login_client import SASL, Wire, authenticate, encode, is_logged_in, scram_answers
 from server import PASSWORD, until
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 
-# The listener, what comes before TLS and after it, the command that logs in, and the last line of any reply.
-SASL = {
-    "Smtp": ("submission", ["EHLO client.example", "STARTTLS"], ["EHLO client.example"], "AUTH {}", r"\d{3}\s"),
-    "Pop3": ("pop3", ["STLS"], [], "AUTH {}", r"[+-]"),
-    "Imap": ("imap", ["t STARTTLS"], [], "t AUTHENTICATE {}", r"t |\+|\* OK"),
-    "ManageSieve": ("sieve", ["STARTTLS"], [None], 'AUTHENTICATE "{}"', r'OK|NO|"(?![A-Z]+")[^ ]*"\r'),
-}
 HTTP = {
     "Dav": ("PROPFIND", "/dav/"),
     "ActiveSync": ("OPTIONS", "/Microsoft-Server-ActiveSync"),
@@ -43,35 +34,22 @@ MECHANISMS = {"Plain", "Login", "ScramSha256", "External"}
 MECHANISMS_ELSEWHERE = {"ScramSha256Plus", "OAuthBearer", "XOAuth2"}
 
 
-def encode(text):
-    return base64.b64encode(text if isinstance(text, bytes) else text.encode()).decode()
-
-
 def sasl(site, protocol, mechanism, answers, certificate=None):
     """Whether a login succeeds. An answer is a text, or a function of the challenge."""
-    listener, before, after, command, last_line = SASL[protocol]
-
-    def ask(line=None):
-        if line is not None:
-            peer.sendall(line.encode() + b"\r\n")
-        return next(reply for reply in map(bytes.decode, peer.makefile("rb", 0)) if re.match(last_line, reply))
+    listener, before_tls, after_tls, _, last_line = SASL[protocol]
 
     tls = ssl.create_default_context(cafile=site.data / "development-certificate.pem")
     if certificate:
         tls.load_cert_chain(certificate, certificate.with_suffix(".key"))
-    peer = socket.create_connection(("127.0.0.1", site.ports[listener]), 60)
-    for line in [None, *before]:
-        ask(line)
+    wire = Wire(("127.0.0.1", site.ports[listener]))
+    for line in [None, *before_tls]:
+        wire.ask(line, last_line)
 
-    with tls.wrap_socket(peer, server_hostname="localhost") as peer:
-        for line in after:
-            ask(line)
-        reply = ask(command.format(mechanism))
-        for answer in answers:
-            if challenge := re.match(r'(?:334|\+(?!OK)|") ?([\w+/=]*)', reply):
-                text = encode(answer(base64.b64decode(challenge[1]).decode()) if callable(answer) else answer)
-                reply = ask(f'"{text}"' if protocol == "ManageSieve" else text)
-    return reply.startswith(("235", "+OK", "t OK", "OK"))
+    wire.socket = tls.wrap_socket(wire.socket, server_hostname="localhost")
+    with wire.socket:
+        for line in after_tls:
+            wire.ask(line, last_line)
+        return is_logged_in(authenticate(wire, protocol, mechanism, answers))
 
 
 def http(site, protocol, headers):
@@ -95,20 +73,6 @@ def password(site, user, secret):
         return http(site, protocol, {"authorization": "Basic " + encode(f"{user}:{secret}")})
 
     return works
-
-
-def scram_answers(user):
-    first = f"n={user},r=nonce"
-
-    def final(challenge):
-        fields = dict(it.split("=", 1) for it in challenge.split(","))
-        salted = hashlib.pbkdf2_hmac("sha256", PASSWORD.encode(), base64.b64decode(fields["s"]), int(fields["i"]))
-        key = hmac.digest(salted, b"Client Key", "sha256")
-        bare = f"c=biws,r={fields['r']}"
-        signature = hmac.digest(hashlib.sha256(key).digest(), f"{first},{challenge},{bare}".encode(), "sha256")
-        return f"{bare},p=" + encode(bytes(a ^ b for a, b in zip(key, signature, strict=True)))
-
-    return ["n,," + first, final, ""]
 
 
 def scram(site, user):

@@ -3,7 +3,6 @@
 
 import base64
 import contextlib
-import http.client
 import imaplib
 import json
 import os
@@ -21,9 +20,11 @@ import eas
 from lib.database import Postgres
 from lib.database_node import ALICE, Node
 from lib.relay import Relay
+from lib.web_client import send_json
+from login_client import Refused
 from revocation_events import one_time_code
 from revocation_kinds import NEW_PASSWORD, Passkey, cookie_of
-from revocation_sites import Refused, request, rest
+from revocation_sites import request, rest
 from server import PASSWORD, run_checks
 
 PROGRAM = os.path.abspath(sys.argv[1])
@@ -107,9 +108,7 @@ class Site(Node):
         return self.run(f"account app-password add {at(name)} {device}")["app_password"]
 
     def status_of(self, method, path, body=None):
-        with contextlib.closing(http.client.HTTPConnection(*self.addresses["web"], timeout=180)) as web:
-            web.request(method, path, body and json.dumps(body), {"content-type": "application/json", "sec-fetch-site": "same-origin"})
-            return web.getresponse().status
+        return send_json(self.addresses["web"], method, path, body).status
 
     def add_second_factor(self, name):
         """Returns its recovery codes."""

@@ -3,24 +3,21 @@
 Creating a holder uses the person's credential on the node `front`, and fails if that does not work.
 """
 
-import base64
 import contextlib
 import json
-import re
 import select
-import socket
 import ssl
 import time
 
 import eas
 import webdav
-from credentials import SASL, encode
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from jmap import Jmap
+from login_client import SASL, Refused, Wire, authenticate, is_logged_in
 from revocation_kinds import NEW_PASSWORD
 from revocation_peers import DAY, OUTSIDE, base64url
-from revocation_sites import Refused, request, rest
+from revocation_sites import request, rest
 from websockets.exceptions import ConnectionClosed
 from websockets.sync.client import connect
 
@@ -83,52 +80,11 @@ class Listener(Holder):
         return self.has_news
 
 
-class Wire:
-    """A socket whose end can be seen without sending."""
-
-    def __init__(self, address):
-        self.socket, self.unread = socket.create_connection(address, 180), b""
-
-    def receive(self):
-        try:
-            data = self.socket.recv(1 << 16)
-        except (ConnectionError, ssl.SSLEOFError):
-            data = b""
-        self.unread += data
-        return data
-
-    def is_closed(self):
-        """Also reads all that has arrived."""
-        self.socket.setblocking(False)
-        try:
-            while self.receive():
-                pass
-        except (BlockingIOError, ssl.SSLWantReadError):
-            return False
-        finally:
-            self.socket.settimeout(180)
-        return True
-
-    def ask(self, text, last_line):
-        """Sends a text unless it is None, and returns the next line that matches."""
-        if text is not None:
-            with contextlib.suppress(ConnectionError, ssl.SSLEOFError):
-                self.socket.sendall(text.encode() + b"\r\n")
-
-        while True:
-            while b"\n" not in self.unread:
-                if not self.receive():
-                    raise Refused("the connection is closed")
-            line, _, self.unread = self.unread.partition(b"\n")
-            if re.match(last_line, line.decode() + "\n"):
-                return line.decode()
-
-
 class MailConnection(Connection):
     way = "sasl"
 
     def open(self):
-        listener, before_tls, after_tls, command, self.last_line = SASL[self.protocol]
+        listener, before_tls, after_tls, _, self.last_line = SASL[self.protocol]
         self.wire = Wire(self.site.front.addresses[listener])
         self.ask(None)
         if self.person.tls:
@@ -139,14 +95,10 @@ class MailConnection(Connection):
             for line in after_tls:
                 self.ask(line)
 
-        reply = self.ask(command.format(self.person.mechanism))
-        for answer in self.person.answers():
-            if challenge := re.match(r'(?:334|\+(?!OK)|") ?([\w+/=]*)', reply):
-                text = encode(answer(base64.b64decode(challenge[1]).decode()) if callable(answer) else answer)
-                reply = self.ask(f'"{text}"' if self.protocol == "ManageSieve" else text)
+        reply = authenticate(self.wire, self.protocol, self.person.mechanism, self.person.answers())
         if "[AUTHENTICATIONFAILED]" in reply:
             raise Refused(reply)
-        assert reply.startswith(("235", "+OK", "t OK", "OK")), reply
+        assert is_logged_in(reply), reply
 
     def ask(self, text):
         return self.wire.ask(text, self.last_line)

@@ -5,11 +5,11 @@ import json
 import secrets
 import time
 
-from credentials import encode, scram_answers
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519
 from lib import ldap_servers
+from login_client import encode, scram_answers
 from revocation_peers import DAY, OUTSIDE, base64url
 from revocation_sites import request, rest
 from server import PASSWORD, until

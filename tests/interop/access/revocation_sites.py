@@ -1,8 +1,6 @@
 """The installations on which revocation.py runs. Clients use the node `front`, and administrators the node `back`."""
 
 import contextlib
-import dataclasses
-import http.client
 import json
 import pathlib
 import ssl
@@ -12,6 +10,8 @@ import threading
 from lib.database import Postgres
 from lib.database_node import Node
 from lib.relay import Relay
+from lib.web_client import FROM_THE_APP, send_request
+from login_client import Refused
 from revocation_peers import Peers
 from server import believe_next_clock, free_port, moved_clock, until
 
@@ -29,27 +29,10 @@ SETTINGS = [
 ]
 
 
-class Refused(Exception):
-    """The server does not accept the credential. A temporary error is no refusal, and fails the test."""
-
-
-@dataclasses.dataclass
-class Answer:
-    status: int
-    headers: http.client.HTTPMessage
-    body: bytes
-
-    def json(self):
-        return json.loads(self.body or "null")
-
-
 def request(node, method, path, headers=(), body=None):
     """Returns an answer that is a success."""
-    fields = {"content-type": "application/json", "sec-fetch-site": "same-origin"} | dict(headers)
-    with contextlib.closing(http.client.HTTPConnection(*node.addresses["web"], timeout=180)) as web:
-        web.request(method, path, json.dumps(body) if isinstance(body, dict) else body, fields)
-        response = web.getresponse()
-        answer = Answer(response.status, response.headers, response.read())
+    text = json.dumps(body) if isinstance(body, dict) else body
+    answer = send_request(node.addresses["web"], method, path, text, FROM_THE_APP | dict(headers))
 
     description = f"{method} {path}: {answer.status} {answer.body[:400]}"
     if answer.status in (401, 403):

@@ -11,9 +11,9 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 from jmap import Jmap
 from lib.organisation import at, run_in_organisation
+from lib.scripted_server import ScriptedServer
 from nameserver import serve_dns, strings
 from server import until
-from sink import Sink
 
 TXT = 16
 RECORDS = {
@@ -37,7 +37,7 @@ def send(site, author, subject, to="admin", sender=HONEST):
 
 
 def return_path(site, subject):
-    return until(subject, lambda: [path for path, text in site.sink.messages if f"Subject: {subject}\r".encode() in text], 60)[0]
+    return until(subject, lambda: site.sink.with_text(f"Subject: {subject}\r"), 60)[0].sender
 
 
 def email(site, subject):
@@ -102,7 +102,7 @@ def forwarding_does_not_vouch_for_a_forged_author(site):
         assert send(site, at("admin"), "Stopped", to, at("admin")) == 250
         site.gets(reader, "Stopped")
     assert "would pass DMARC" in str(site.run("queue list --held"))
-    assert not any(b"Stopped" in text for _, text in site.sink.messages)
+    assert not site.sink.with_text("Stopped")
 
 
 def honest_mail_is_forwarded_without_a_dmarc_record(site):
@@ -140,7 +140,7 @@ def a_script_puts_no_words_into_the_mouth_of_a_colleague(site):
     site.run(f"sieve put {at('eve')} main --activate", script.format("Reply-To").replace("dave@remote.example", at("bob")))
     site.submit("admin", "admin", "eve", "Reworded for the next script")
     site.gets("bob", "Reworded")
-    assert not any(b"Reworded" in text for _, text in site.sink.messages)
+    assert not site.sink.with_text("Reworded")
 
 
 def an_allowed_return_path_proves_no_other_author(site):
@@ -180,7 +180,7 @@ CHECKS = [
 ]
 
 if __name__ == "__main__":
-    sink = Sink(("127.0.0.1", 0))
+    sink = ScriptedServer(extensions=())
     dns = serve_dns(lambda name, kind: [strings(RECORDS[name])] if kind == TXT and name in RECORDS else [])
     settings = [f"outbound.dns={dns}", "inbound.trusted=[]", "inbound.signals=false", "smtp.tag_separators=+-"]
     for domain in "remote.example", "backup.example":

@@ -143,7 +143,7 @@ def users_find_all_as_they_left_it(program):
 
         assert not site.new.run("queue list")["items"]
         with contextlib.closing(NextHop(2527)) as hop:
-            until("the queued message", lambda: site.run_postfix("postqueue", "-f") is not None and hop.received, 60)
+            until("the queued message", lambda: site.run_postfix("postqueue", "-f") is not None and hop.taken, 60)
             assert hop.gets("waits")[0] == [BRANCH]
 
         # Users work on the old site now, so no further run may change their mail.

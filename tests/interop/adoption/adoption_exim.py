@@ -73,7 +73,7 @@ def is_refused(send, *arguments, **options):
 
 
 def replies_to(site, sender):
-    texts = [text for recipients, text in site.hop.received if recipients == [sender]]
+    texts = [message.text for message in site.hop.taken if message.recipients == [sender]]
     return [email.message_from_bytes(text, policy=email.policy.default).get_body(["plain"]).get_content() for text in texts]
 
 

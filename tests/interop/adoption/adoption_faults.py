@@ -158,7 +158,7 @@ def a_switch_is_killed_when_it_opens_the_ports(story):
 
 def a_switch_is_killed_while_it_takes_over_the_queue(story):
     story.branch = NextHop(2527)
-    story.interrupt("--switch", lambda: story.branch.received, "command")
+    story.interrupt("--switch", lambda: story.branch.taken, "command")
 
 
 def the_same_command_completes_it(story):

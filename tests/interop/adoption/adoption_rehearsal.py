@@ -91,7 +91,7 @@ def only_what_was_observed_is_kept(program):
         for name in [*observed, "dkim:own._domainkey.example.org"]:
             assert plan.get(name) == "kept", (name, plan)
         assert plan["password"] == plan["postfix:message_size_limit"] == "not-checked"
-        assert site.run_postfix("postqueue", "-j") == "" and not site.hop.received and count(ALICE, "Rehearsal") == 0
+        assert site.run_postfix("postqueue", "-j") == "" and not site.hop.taken and count(ALICE, "Rehearsal") == 0
 
         for password, verdict in (password_of(ALICE), "kept"), ("wrong", "not-possible"):
             assert verdicts(site.new.ask("adopt", *site.options, "--try-login", ALICE, text=password))["password"] == verdict
@@ -252,7 +252,7 @@ def a_container_is_adopted_and_comes_back_after_each_failure(program):
         site.new.run(f"account suspend {BARRED}")
 
         switch(f"sh -c '{site.container('stop')}; kill -9 $PPID'", fails=True)
-        assert not site.hop.received
+        assert not site.hop.taken
         assert "took over 1 messages" in switch(site.container("stop"), fails=False)
         assert "took over 0 messages" in switch(site.container("stop"), fails=False)
 

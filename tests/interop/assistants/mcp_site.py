@@ -1,11 +1,11 @@
 """Accounts with mail, and assistants that call tools, for mcp_tools.py and mcp_clients.py."""
 
-import http.client
 import itertools
 import json
 from email.message import EmailMessage
 
 from jmap import Jmap
+from lib.web_client import send_request
 from server import PASSWORD
 
 LEGACY = "2025-11-25"
@@ -83,14 +83,10 @@ class Assistant:
             "MCP-Protocol-Version": LEGACY,
         }
         fields = usual | {name.replace("_", "-"): value for name, value in fields.items()}
-        connection = http.client.HTTPConnection("127.0.0.1", self.server.ports["web"], timeout=120)
-        try:
-            body = message if isinstance(message, bytes) else json.dumps({"jsonrpc": "2.0", "id": 1} | message)
-            connection.request(method, "/mcp", body, {name: value for name, value in fields.items() if value is not None})
-            response = connection.getresponse()
-            return response.status, response.headers, response.read()
-        finally:
-            connection.close()
+        headers = {name: value for name, value in fields.items() if value is not None}
+        body = message if isinstance(message, bytes) else json.dumps({"jsonrpc": "2.0", "id": 1} | message)
+        answer = send_request(("127.0.0.1", self.server.ports["web"]), method, "/mcp", body, headers, timeout=120)
+        return answer.status, answer.headers, answer.body
 
     def result(self, tool, **arguments):
         status, _, body = self.post({"method": "tools/call", "params": {"name": tool, "arguments": arguments}})

@@ -12,16 +12,15 @@ import re
 import shlex
 import signal
 import smtplib
-import socket
 import ssl
 import subprocess
-import threading
 import time
 
 import nameserver
 from server import until
 
 from lib.ldap_servers import is_open
+from lib.scripted_server import ScriptedServer
 
 HERE = pathlib.Path(__file__).resolve().parent
 PEOPLE = ["alice@example.org", "bob@example.org", "carol@example.net", "dave@example.org", "erin@example.org", "frank@example.net"]
@@ -146,42 +145,21 @@ def unique_ids(address):
     return found
 
 
-class NextHop:
-    """A mail server that takes everything. `received` has the recipients and the text of each message."""
+class NextHop(ScriptedServer):
+    """A smart host, or the mail server of another domain, on a fixed port."""
 
     def __init__(self, port):
-        self.received = []
-        self.listener = socket.create_server(("127.0.0.1", port))
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self):
-        with contextlib.suppress(OSError):
-            while True:
-                threading.Thread(target=self.session, args=[self.listener.accept()[0]], daemon=True).start()
-
-    def session(self, peer):
-        recipients = []
-        with peer, peer.makefile("rb") as lines, contextlib.suppress(OSError):
-            peer.sendall(b"220 next ESMTP\r\n")
-            for line in lines:
-                if line.startswith(b"RCPT"):
-                    recipients.append(re.search("<(.*?)>", line.decode())[1])
-                elif line.startswith(b"DATA"):
-                    peer.sendall(b"354 Go ahead\r\n")
-                    text = b"".join(iter(lambda: lines.readline() or b".\r\n", b".\r\n"))
-                    self.received.append((recipients, text))
-                    recipients = []
-                peer.sendall(b"250 Ok\r\n")
+        super().__init__(address=("127.0.0.1", port), extensions=())
 
     def messages(self, subject):
-        return [(recipients, text) for recipients, text in self.received if f"Subject: {subject}\r\n".encode() in text]
+        """The recipients and the text of each message with this subject."""
+        return [(message.recipients, message.text) for message in self.with_text(f"Subject: {subject}\r\n")]
 
     def gets(self, subject):
         return until(f"{subject} at the next hop", lambda: self.messages(subject), 60)[0]
 
     def close(self):
-        self.listener.shutdown(socket.SHUT_RDWR)
-        self.listener.close()
+        self.end()
 
 
 class OldSite:

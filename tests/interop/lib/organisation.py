@@ -1,7 +1,6 @@
 """A server with a few people, and their mail programs: for the tests of chores, directories and SCIM."""
 
 import email.message
-import http.client
 import imaplib
 import json
 import shlex
@@ -10,6 +9,8 @@ import subprocess
 import tempfile
 
 from server import PASSWORD, Server, run_checks, until
+
+from lib.web_client import send_json
 
 FRIEND = "friend@outside.example"
 
@@ -79,13 +80,9 @@ class Organisation(Server):
 
     def http(self, method, path, body=None, headers=None):
         """Returns the status, the JSON if there is any, and the header."""
-        connection = http.client.HTTPConnection("127.0.0.1", self.ports["web"], timeout=60)
-        fields = {"content-type": "application/json", "sec-fetch-site": "same-origin"} | (headers or {})
-        connection.request(method, path, None if body is None else json.dumps(body), fields)
-        response = connection.getresponse()
-        text = response.read()
-        connection.close()
-        return response.status, json.loads(text) if "json" in response.headers.get("content-type", "") else None, response.headers
+        answer = send_json(("127.0.0.1", self.ports["web"]), method, path, body, headers, timeout=60)
+        is_json = "json" in answer.headers.get("content-type", "")
+        return answer.status, json.loads(answer.body) if is_json else None, answer.headers
 
 
 def run_in_organisation(checks, program, *settings, **attributes):

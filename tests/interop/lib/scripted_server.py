@@ -1,4 +1,4 @@
-"""A mail server for test scripts, whose replies the test can replace."""
+"""The fake SMTP server of the test scripts. It records the messages that it accepts, and a test can replace each reply."""
 
 import base64
 import contextlib
@@ -15,6 +15,8 @@ USER = "relay"
 # At the end of a reply, or in its place: the server closes the connection.
 HANG_UP = "<hang up>"
 
+USUAL_EXTENSIONS = ("PIPELINING", "SIZE 10000000", "8BITMIME")
+
 
 @dataclasses.dataclass
 class Taken:
@@ -27,10 +29,12 @@ class ScriptedServer:
     """Each rule is called with the session and the reply so far, and returns another reply or None.
 
     What the server does follows from the reply that it sends. It refuses recipients that begin with "typo".
+    With `extensions=()` the server states no size limit, and offers neither PIPELINING nor 8BITMIME.
     """
 
-    def __init__(self, *rules, address=("127.0.0.1", 0), tls=None, mechanisms=""):
+    def __init__(self, *rules, address=("127.0.0.1", 0), tls=None, mechanisms="", extensions=USUAL_EXTENSIONS):
         self.rules, self.tls, self.mechanisms = list(rules), tls, mechanisms
+        self.extensions = extensions
         self.taken = []
         self.commands = []
         self.last_active = time.monotonic()
@@ -118,7 +122,7 @@ class Session:
     on_helo = on_rset
 
     def on_ehlo(self):
-        offers = ["mx", "PIPELINING", "SIZE 10000000", "8BITMIME"]
+        offers = ["mx", *self.server.extensions]
         if self.server.tls and not self.is_encrypted:
             offers.append("STARTTLS")
         if self.server.mechanisms:

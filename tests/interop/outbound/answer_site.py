@@ -11,9 +11,9 @@ import tempfile
 
 from eas import Phone
 from jmap import Jmap
+from lib.scripted_server import ScriptedServer
 from nameserver import TXT, serve_dns, strings
 from server import PASSWORD, Server, until
-from sink import Sink
 from webdav import Dav, lines
 
 SHOP = "shop@shop.example"
@@ -57,7 +57,7 @@ def invitation(uid, attendees, *more, **options):
 
 class Site(Server):
     def __init__(self, program, stack):
-        self.sink = Sink(("127.0.0.1", 0))
+        self.sink = ScriptedServer(extensions=())
         routes = itertools.product(("shop.example", "friends.example"), ("host=127.0.0.1", f"port={self.sink.port}", "tls=none"))
         settings = [f'routes."{domain}".{setting}' for domain, setting in routes]
 
@@ -72,8 +72,9 @@ class Site(Server):
 
     def next_sent(self):
         """The return path and the text of the next message that has left."""
-        until("a message leaves", lambda: self.sink.messages, 30)
-        return self.sink.messages.pop(0)
+        until("a message leaves", lambda: self.sink.taken, 30)
+        message = self.sink.taken.pop(0)
+        return message.sender, message.text
 
 
 class Mail:

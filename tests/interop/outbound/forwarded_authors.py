@@ -6,20 +6,18 @@ import email
 import email.policy
 import json
 import pathlib
-import queue
 import re
 import smtplib
-import socketserver
 import subprocess
 import sys
 import tempfile
-import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 import dkim
+from lib.scripted_server import ScriptedServer
 from nameserver import TXT, serve_dns, strings
-from server import PASSWORD, Server, run_checks
+from server import PASSWORD, Server, run_checks, until
 
 ANN, EDITOR, SALES, LIST = "ann@example.org", "editor@example.org", "sales@example.org", "talk@example.org"
 # These lead to ses.example.net, whose route has rewrite_from.
@@ -44,23 +42,6 @@ for name in "example.org", *(f"{it}.com" for it in "bank shop friend strict mail
     RECORDS[name] = f"v=spf1 ip4:{AUTHORIZED} -all"
     RECORDS[f"s._domainkey.{name}"] = "v=DKIM1; p=" + base64.b64encode(PUBLIC).decode()
 RECORDS["parked.com"] = "v=spf1 -all"
-SENT = queue.Queue()
-
-
-class OtherServer(socketserver.StreamRequestHandler):
-    """It offers no 8BITMIME."""
-
-    def handle(self):
-        self.wfile.write(b"220 next.example.net\r\n")
-        recipients = []
-        for line in self.rfile:
-            if line.startswith(b"RCPT"):
-                recipients.append(re.search("<(.*?)>", line.decode())[1])
-            if line.startswith(b"DATA"):
-                self.wfile.write(b"354 Go on\r\n")
-                SENT.put((recipients, b"".join(it.removeprefix(b".") for it in iter(self.rfile.readline, b".\r\n"))))
-                recipients = []
-            self.wfile.write(b"250 Ok\r\n")
 
 
 def answer(name, kind):
@@ -92,9 +73,10 @@ def addresses(text, name):
 
 
 class Site:
-    """The server, and the verifiers of the next one."""
+    """The server, the next hop of its mail, and the verifiers of that hop."""
 
-    def __init__(self, server, directory, dmarc):
+    def __init__(self, server, next_hop, directory, dmarc):
+        self.next_hop = next_hop
         self.server, self.directory, self.dmarc = server, pathlib.Path(directory), dmarc
         self.mask = server.shell("mask", "add", ANN)["mask"]
         for domain in "example.org", "moved.example.com":
@@ -107,8 +89,14 @@ class Site:
         with smtplib.SMTP("localhost", self.server.ports["mx"]) as smtp:
             smtp.ehlo(), smtp.docmd(f"XCLIENT ADDR={AUTHORIZED}"), smtp.ehlo("mail.mailer.com")
             smtp.sendmail(sender, to, text, options)
-        self.recipients, copy = SENT.get(timeout=180)
+        self.recipients, copy = self.next_sent()
         return copy
+
+    def next_sent(self):
+        """The recipients and the text of the next message that leaves, without the dot-stuffing of SMTP."""
+        until("a message leaves", lambda: self.next_hop.taken)
+        message = self.next_hop.taken.pop(0)
+        return message.recipients, re.sub(rb"(?m)^\.", b"", message.text)
 
     def verdict(self, text):
         """Without SPF, so that only a signature can make DMARC pass."""
@@ -216,7 +204,7 @@ def a_mask_hides_its_owner(site):
 
 def the_members_of_one_alias_do_not_learn_of_another(site):
     first = site.forward([SALES, "secret@example.org"], letter("a@bank.com"))
-    authors = {tuple(recipients): addresses(copy, "From") for recipients, copy in [(site.recipients, first), SENT.get(timeout=180)]}
+    authors = {tuple(recipients): addresses(copy, "From") for recipients, copy in [(site.recipients, first), site.next_sent()]}
     assert authors == {("bob@next.example.net",): [SALES], ("eve@next.example.net",): ["secret@example.org"]}, authors
 
 
@@ -254,7 +242,7 @@ def submitted_mail_keeps_its_author(site):
         smtp.login(ANN, PASSWORD)
         for to in VIA_SES, "bob@ses.example.net":
             smtp.sendmail(ANN, to, letter(ANN))
-            copy = SENT.get(timeout=180)[1]
+            copy = site.next_sent()[1]
             assert addresses(copy, "From") == [ANN] and site.verdict(copy) == "pass none", copy
 
 
@@ -274,14 +262,13 @@ def set_up(server):
 
 
 def main():
-    other = socketserver.ThreadingTCPServer(("127.0.0.1", 0), OtherServer)
-    other.daemon_threads = True
-    threading.Thread(target=other.serve_forever, daemon=True).start()
+    # The next hop offers no 8BITMIME, so that the server must convert 8-bit mail.
+    next_hop = ScriptedServer(extensions=())
 
     settings = [f"outbound.dns={serve_dns(answer)}", "listeners.mx.xclient_from=127.0.0.0/8"]
     settings += ["inbound.dmarc_reject=note", "inbound.signals=false", "inbound.spf_fail=junk", "outbound.forward_junk=true"]
     for route in "*", "ses.example.net":
-        settings += [f'routes."{route}".{it}' for it in ("host=127.0.0.1", f"port={other.server_address[1]}", "tls=none")]
+        settings += [f'routes."{route}".{it}' for it in ("host=127.0.0.1", f"port={next_hop.port}", "tls=none")]
     settings.append('routes."ses.example.net".rewrite_from=true')
 
     checks = [
@@ -305,7 +292,7 @@ def main():
         server = Server(sys.argv[1], directory, [ANN, EDITOR, SES_USER], *settings)
         try:
             set_up(server)
-            return run_checks(checks, Site(server, directory, dmarc))
+            return run_checks(checks, Site(server, next_hop, directory, dmarc))
         finally:
             server.end()
 

@@ -266,7 +266,7 @@ def no_answer_shows_the_owner(site):
             raise AssertionError(f"TEST_SEED={SEED}, round {round}, {way.__name__}") from error
 
     print(f"{sent.total()} of {ROUNDS} answers have left:", dict(sent))
-    assert all(sent.values()) and not site.sink.messages
+    assert all(sent.values()) and not site.sink.taken
 
 
 with contextlib.ExitStack() as stack:

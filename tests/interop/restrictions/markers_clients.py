@@ -1,20 +1,11 @@
 """Clients for markers.py, which send what they are given and note every byte."""
 
-import base64
 import json
 import re
 import socket
 
 from jmap import Jmap
 from markers_table import Client
-
-
-def basic(user, password):
-    return {"Authorization": "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()}
-
-
-def bearer(token):
-    return {"Authorization": f"Bearer {token}"}
 
 
 class Web(Client, Jmap):

@@ -2,7 +2,8 @@
 
 import re
 
-from markers_clients import Web, basic
+from lib.web_client import basic
+from markers_clients import Web
 from markers_site import FRIEND
 from markers_table import Row, in_source, marker
 from webdav import card, document, event, in_range, prop

@@ -2,7 +2,8 @@
 
 import json
 
-from markers_clients import Web, basic, bearer
+from lib.web_client import basic, bearer
+from markers_clients import Web
 from markers_site import FRIEND, HIDDEN, SCRATCH, note
 from markers_table import Row, in_source, marker
 from webdav import event

@@ -2,7 +2,8 @@
 
 import base64
 
-from markers_clients import Client, Lines, Web, basic
+from lib.web_client import basic
+from markers_clients import Client, Lines, Web
 from markers_site import FRIEND, SAME_ORIGIN, note
 from markers_table import Row
 

@@ -3,7 +3,8 @@
 import json
 import re
 
-from markers_clients import Web, bearer
+from lib.web_client import bearer
+from markers_clients import Web
 from markers_site import FRIEND, HIDDEN
 from markers_table import Restriction, Row, marker
 

@@ -4,7 +4,8 @@ import functools
 import re
 import urllib.parse
 
-from markers_clients import Web, bearer
+from lib.web_client import bearer
+from markers_clients import Web
 from markers_site import FRIEND, HIDDEN, SAME_ORIGIN, note
 from markers_table import Row, in_source, marker
 from server import PASSWORD

@@ -11,7 +11,8 @@ import threading
 
 from jmap import Jmap
 from lib.tnef import attribute, container
-from markers_clients import Imap, Web, basic, bearer, literal
+from lib.web_client import basic, bearer
+from markers_clients import Imap, Web, literal
 from markers_table import marker, markers_in
 from nameserver import serve_dns
 from server import PASSWORD, Server, until

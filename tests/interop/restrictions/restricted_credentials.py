@@ -5,7 +5,6 @@ Usage: restricted_credentials.py PROGRAM [CHECK...]
 Each check has a server of its own. markers.py searches all protocols for what a restriction hides."""
 
 import base64
-import http.client
 import imaplib
 import json
 import pathlib
@@ -21,6 +20,7 @@ import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
+from lib.web_client import send_json
 from server import PASSWORD, Server, run_checks, until
 
 ALICE, BOB, SHOP = "alice@example.org", "bob@example.org", "shop@example.org"
@@ -94,11 +94,8 @@ class Site(Server):
         return None
 
     def request(self, headers, method, path, body=None):
-        connection = http.client.HTTPConnection("127.0.0.1", self.ports["web"], timeout=60)
-        headers = headers | {"content-type": "application/json", "sec-fetch-site": "same-origin"}
-        connection.request(method, "/api/v1" + path, None if body is None else json.dumps(body), headers)
-        response = connection.getresponse()
-        return response, json.loads(response.read() or "null")
+        answer = send_json(("127.0.0.1", self.ports["web"]), method, "/api/v1" + path, body, headers, timeout=60)
+        return answer, answer.json()
 
     def api(self, token, method, path, body=None):
         response, answer = self.request({"authorization": f"Bearer {token}"}, method, path, body)

@@ -27,9 +27,9 @@ from encryption import is_readable, noise
 from jmap import Jmap
 from lib.database import Postgres
 from lib.database_node import ALICE, Node
+from lib.scripted_server import ScriptedServer
 from server import run_checks, until
 from shards import BOB, PROGRAM, PURGED, Site, is_sound, owned_by, wait_until_healthy
-from sink import Sink
 
 BODY = base64.encodebytes(random.randbytes(750_000)).replace(b"\n", b"\r\n")
 
@@ -113,7 +113,7 @@ def direct_mail_is_scanned_signed_and_encrypted(services):
     clamd = socketserver.TCPServer(("127.0.0.1", 0), Clamd)
     clamd.scanned = b""
     threading.Thread(target=clamd.serve_forever, daemon=True).start()
-    sink = Sink(("127.0.0.1", 0))
+    sink = ScriptedServer(extensions=())
     settings = route_to(sink.port)
     settings += ["scanners.av.protocol=clamd", f"scanners.av.address=127.0.0.1:{clamd.server_address[1]}"]
     settings += ['listeners.submission.scanners=["av"]', *services.settings("sealed")]
@@ -124,9 +124,9 @@ def direct_mail_is_scanned_signed_and_encrypted(services):
         node.shell("encryption", "enable")
         with node.submission(ALICE) as client:
             client.sendmail(ALICE, "fay@far.example", f"From: <{ALICE}>\r\nSubject: signed\r\n\r\n".encode() + BODY)
-        [(_, sent)] = until("the message is sent", lambda: sink.messages)
-        assert clamd.scanned.endswith(BODY) and sent.endswith(BODY)
-        assert b"bh=" + base64.b64encode(hashlib.sha256(BODY).digest()) in re.sub(rb"\s", b"", sent[:5000])
+        [sent] = until("the message is sent", lambda: sink.taken)
+        assert clamd.scanned.endswith(BODY) and sent.text.endswith(BODY)
+        assert b"bh=" + base64.b64encode(hashlib.sha256(BODY).digest()) in re.sub(rb"\s", b"", sent.text[:5000])
 
         secret = noise(400)
         receive(node, secret)
@@ -160,7 +160,7 @@ def a_frozen_bucket_refuses_no_mail(services):
 
 def queued_mail_waits_until_its_body_can_be_read(services):
     url = services.postgres.create("queued")
-    sink = Sink(("127.0.0.1", 0))
+    sink = ScriptedServer(extensions=())
     with socket.create_server(("127.0.0.1", 0)) as silent:
         with Node(PROGRAM, url, *services.settings("queued"), *route_to(silent.getsockname()[1])) as node:
             node.start().shell("account", "add", ALICE)
@@ -171,11 +171,11 @@ def queued_mail_waits_until_its_body_can_be_read(services):
     with Node(PROGRAM, url, *services.settings("mistyped"), *settings) as node:
         node.start().logs("cannot read a message")
         node.stop()
-    assert sink.messages == []
+    assert sink.taken == []
 
     with Node(PROGRAM, url, *services.settings("queued"), *settings).start():
-        [(_, sent)] = until("the message is sent", lambda: sink.messages)
-        assert sent.endswith(BODY)
+        [sent] = until("the message is sent", lambda: sink.taken)
+        assert sent.text.endswith(BODY)
 
 
 def each_node_offloads_its_mail_and_the_leader_the_rest(services):

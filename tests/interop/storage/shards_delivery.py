@@ -17,9 +17,9 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from lib.database import Postgres
 from lib.database_node import ALICE, Alerts, Node
 from lib.relay import Relay
+from lib.scripted_server import ScriptedServer
 from server import run_checks, until
 from shards import BOB, LARGE, PROGRAM, Site, is_sound, owned_by
-from sink import Sink
 
 CAROL = "carol@example.org"
 TENANTS = {ALICE: "default", BOB: "acme"}
@@ -79,7 +79,7 @@ def wait_for_empty_queue(node):
 
 
 def each_node_delivers_its_mail_and_the_leader_sends(postgres):
-    sink = Sink(("127.0.0.1", 0))
+    sink = ScriptedServer(extensions=())
     route = [f'routes."far.example".{setting}' for setting in ("host=127.0.0.1", f"port={sink.port}", "tls=none")]
     with Site(postgres, *route) as site:
         nodes = start(site, 3)
@@ -96,7 +96,7 @@ def each_node_delivers_its_mail_and_the_leader_sends(postgres):
             with node.submission(ALICE) as client:
                 [sender] = deliverers(nodes, transmit(client, ALICE, "fay@far.example"))
             assert "main" in owned_by(sender)
-        assert len(sink.messages) == 5 and all(is_sound(node) for node in nodes)
+        assert len(sink.taken) == 5 and all(is_sound(node) for node in nodes)
 
 
 def commands_and_alerts_reach_the_node_that_delivers(postgres):

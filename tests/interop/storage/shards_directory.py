@@ -5,8 +5,6 @@ Usage: shards_directory.py PROGRAM
 """
 
 import contextlib
-import http.client
-import json
 import pathlib
 import sys
 import tempfile
@@ -14,24 +12,22 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 from lib.database import Postgres
+from lib.scripted_server import ScriptedServer
+from lib.web_client import send_json
 from server import PASSWORD, run_checks, until
 from shards import ALICE
 from shards_nodes import RelayedSite, login_error, rcpt_code
-from sink import Sink
 
 
 def request(node, path, headers, body=None):
-    connection = http.client.HTTPConnection(*node.addresses["web"], timeout=70)
-    headers = {"Content-Type": "application/json", "Sec-Fetch-Site": "same-origin", **headers}
-    connection.request("POST" if body else "GET", f"/api/v1/{path}", body and json.dumps(body), headers)
-    return connection.getresponse()
+    return send_json(node.addresses["web"], "POST" if body else "GET", f"/api/v1/{path}", body, headers, timeout=70)
 
 
 def token_made_by_alice(node):
     node.shell("role", "set", ALICE, "operator")
     login = request(node, "session", {}, {"address": ALICE, "password": PASSWORD})
     added = request(node, "tokens", {"Cookie": login.headers["set-cookie"].split(";")[0]}, {"name": "own"})
-    return json.load(added)["token"]
+    return added.json()["token"]
 
 
 def answers(node, token, return_path):
@@ -44,7 +40,7 @@ def answers(node, token, return_path):
 
 
 def answers_are_temporary_without_the_shard(postgres):
-    sink = Sink(("127.0.0.1", 0))
+    sink = ScriptedServer(extensions=())
     route = [f'routes."far.example".{setting}' for setting in ("host=127.0.0.1", f"port={sink.port}", "tls=none")]
     with RelayedSite(postgres, *route) as site:
         [node] = site.start(1)
@@ -55,7 +51,8 @@ def answers_are_temporary_without_the_shard(postgres):
         node.shell("alias", "add", "away@example.org", "x@far.example")
         with node.smtp() as client:
             client.sendmail("l" * 62 + "@client.example", "away@example.org", "From: <a@client.example>\n\ntext\n")
-        [(return_path, _)] = until("the forwarded message", lambda: sink.messages)
+        [forwarded] = until("the forwarded message", lambda: sink.taken)
+        return_path = forwarded.sender
         assert answers(node, token, return_path) == (200, 550, 250)
 
         site.refuse_connections()

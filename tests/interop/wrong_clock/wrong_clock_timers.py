@@ -4,7 +4,6 @@
 A check that something is not done early also has a thing that is really due. When that one is done, the server has looked."""
 
 import base64
-import contextlib
 import datetime
 import hmac
 import http.client
@@ -19,6 +18,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 from lib.calendar_site import ALICE, BOB, CYD
+from lib.web_client import basic, send_request
 from server import PASSWORD, until
 from wrong_clock_site import DAY, HOUR, MINUTE, YEAR, run_each_on_a_new_site
 
@@ -132,10 +132,8 @@ def a_login_under_a_clock_that_is_ahead_removes_nothing_from_the_history(site):
 
 def a_jump_ends_no_lock(site):
     def request(method, body):
-        login = base64.b64encode(f"{ALICE}:{PASSWORD}".encode()).decode()
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", site.ports["web"], timeout=180)) as web:
-            web.request(method, f"/dav/files/{ALICE}/report.txt", body, {"authorization": f"Basic {login}", "timeout": "Second-3600"})
-            return web.getresponse().status
+        headers = basic(ALICE, PASSWORD) | {"timeout": "Second-3600"}
+        return send_request(("127.0.0.1", site.ports["web"]), method, f"/dav/files/{ALICE}/report.txt", body, headers).status
 
     assert request("PUT", "first") == 201
     assert request("LOCK", '<lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>') == 200
