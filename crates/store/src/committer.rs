@@ -23,7 +23,7 @@ use bytes::Bytes;
 use message::id::CommandId;
 
 use crate::{
-    apply::{Applied, Outcome, Rejected, USUAL_WRITES, Writes, bounded, octets_of},
+    apply::{Applied, Outcome, Rejected, USUAL_WRITES, Writes, check_limit, octets_of},
     command::Proposal,
     engine::{Group, StoreError, Write, remote::MAX_KEY_BYTES, sequence},
     feed::Committed,
@@ -264,7 +264,7 @@ impl<'c> Batch<'c> {
         // A remote database limits the length of keys.
         if self.core.engine.remote().is_some() {
             let longest = writes.keys().map(|key| key.bytes.len()).max();
-            bounded("a name", longest.unwrap_or(0), MAX_KEY_BYTES)?;
+            check_limit("a name", longest.unwrap_or(0), MAX_KEY_BYTES)?;
         }
 
         self.encrypt_chunks(&mut writes)?;
