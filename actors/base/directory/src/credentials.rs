@@ -18,6 +18,7 @@
 
 pub mod access;
 pub mod connections;
+mod digests;
 pub mod factor_rule;
 pub mod invitations;
 pub mod long_requests;

@@ -6,18 +6,9 @@
 use message::time::Timestamp;
 use store::record::access::{CredentialKind, StoredCredential};
 
-use super::rights::password_digest;
+use super::digests::password_digest;
+pub use super::digests::provider_digest;
 use crate::DirectorySnapshot;
-
-/// The value that a session from the OpenID provider stores in place of the password digest. The value still changes with the
-/// password, and marks the session as coming from the provider without a new field in the record.
-#[must_use]
-pub fn provider_digest(password: Option<[u8; 32]>) -> [u8; 32] {
-    blake3::derive_key(
-        "angarium session from the provider",
-        &password.unwrap_or_default(),
-    )
-}
 
 /// The deadline by which the user of a web session must set up a second factor. `None` for tokens, for sessions from the OpenID
 /// provider, and if the account need not set one up.

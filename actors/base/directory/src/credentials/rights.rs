@@ -11,6 +11,7 @@ use message::{
 use operation_schema::{Problem, Scope, Scopes};
 use store::record::access::{CredentialKind, Grant, Maker};
 
+pub use super::digests::password_digest;
 use super::{
     factor_rule,
     roles::{ARCHIVE_SCOPES, RoleName, includes, role_of},
@@ -265,14 +266,6 @@ fn is_subset(some: Scopes, all: Scopes) -> bool {
 #[must_use]
 pub fn overlap(some: Scopes, others: Scopes) -> bool {
     some.without(others) != some
-}
-
-/// A digest of the account's password hash. It changes whenever a password is set, even the same one, because each hash has a new
-/// salt.
-#[must_use]
-pub fn password_digest(snapshot: &DirectorySnapshot, account: AccountId) -> Option<[u8; 32]> {
-    let (_, credentials) = snapshot.login(&snapshot.address(account)?.lookup_key())?;
-    Some(blake3::hash(credentials.password.as_ref()?.to_phc().as_bytes()).into())
 }
 
 /// The scopes that `maker` can give to a credential with the role `grant`. `None` if `maker` cannot give that role at all.

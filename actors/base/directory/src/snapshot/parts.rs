@@ -7,8 +7,6 @@
 use message::{EmailAddress, LocalPart};
 use store::record::spool::{MAX_RECIPIENTS, Route};
 
-use super::Routes;
-
 /// The average number of recipients in a part. It is half the limit of a message, because the hash does not divide the recipients
 /// evenly.
 const AVERAGE_PART_RECIPIENTS: usize = MAX_RECIPIENTS / 2;
@@ -47,7 +45,7 @@ impl Part {
     }
 
     /// Keeps only the routes whose recipients belong to this part.
-    pub(super) fn select(self, routes: &mut Routes) {
+    pub(super) fn select(self, routes: &mut Vec<(EmailAddress, Route)>) {
         routes.retain(|(address, route)| {
             let hash = match route {
                 Route::Local(account) => blake3::hash(account.as_bytes()),
