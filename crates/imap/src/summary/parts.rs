@@ -29,7 +29,7 @@ pub(super) fn read(mut body: &[u8], table: &[u8]) -> Option<Vec<MimePart>> {
 }
 
 /// Fills `part` from its BODYSTRUCTURE fields in `items`, and returns the items of its children.
-fn describe<'i>(items: &'i [StructureItem], part: &mut MimePart) -> Option<&'i [StructureItem]> {
+fn fill_part<'i>(items: &'i [StructureItem], part: &mut MimePart) -> Option<&'i [StructureItem]> {
     let (items, [disposition, language, location]) = items.split_last_chunk()?;
     part.disposition = disposition
         .list()
