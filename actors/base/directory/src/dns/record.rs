@@ -390,7 +390,7 @@ impl Record {
         } else {
             (
                 DnsState::Different,
-                Some(format!("published is: {}", published.join(", "))),
+                Some(format!("DNS has {} instead", published.join(", "))),
             )
         }
     }

@@ -66,11 +66,15 @@ pub(super) fn compare(
     if !names.iter().any(|name| name.eq_ignore_ascii_case(host)) {
         return (
             DnsState::Different,
-            Some(format!("published is: {}.{way_out}", names.join("., "))),
+            Some(format!(
+                "the PTR record points to {}; ask the provider of {address} to change it to {host}{way_out}",
+                names.join(", ")
+            )),
         );
     }
     if !published.contains(&address) {
-        let detail = format!("it does not lead back: {host} does not have the address {address}");
+        let detail =
+            format!("the PTR record is right, but {host} has no A or AAAA record with the address {address}");
         return (DnsState::Different, Some(detail));
     }
     (DnsState::Published, None)

@@ -146,12 +146,17 @@ fn a_reverse_name_must_lead_back() {
             DnsState::Missing,
             "the provider of the address 192.0.2.1 sets it",
         ),
-        (&["a.test"], address, DnsState::Different, "published is: a.test."),
+        (
+            &["a.test"],
+            address,
+            DnsState::Different,
+            "the PTR record points to a.test;",
+        ),
         (
             &["mail.example.org"],
             other,
             DnsState::Different,
-            "it does not lead back",
+            "the PTR record is right",
         ),
     ] {
         let names = Vec::from_iter(names.iter().map(|&name| name.into()));
