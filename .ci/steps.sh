@@ -95,6 +95,8 @@ cargo-install    release  -        cargo install of the last commit, and the fir
 
 # The commits from which an upgrade is tested, the oldest first.
 RELEASES=(89d9491d 84412482 a9b79e85)
+# The last commit in which every public Rust item is promised. Later items are internal unless they are listed.
+LAST_OPEN_API=6917c953
 
 # Runs these scripts of tests/ against the server; a name may be followed by arguments. Each starts a server of its own, so all run
 # at the same time.
@@ -720,7 +722,7 @@ step_rust_api() {
 
 step_rust_api_latest() {
     need_debian python3:python3 rsync:rsync
-    for commit in "${RELEASES[@]:1}"; do
+    for commit in "${RELEASES[@]:1}" "$LAST_OPEN_API"; do
         .ci/rust-api/check.py "$commit" "$CACHE/rust-api"
     done
 }
