@@ -99,7 +99,7 @@ fn may_contain(key: &str, text: &str) -> bool {
 }
 
 /// Merges sorted sequences into one sorted sequence without duplicates.
-fn merged<'a>(sequences: Vec<impl Iterator<Item = &'a str>>) -> impl Iterator<Item = &'a str> {
+fn merge_sorted<'a>(sequences: Vec<impl Iterator<Item = &'a str>>) -> impl Iterator<Item = &'a str> {
     let mut sequences = Vec::from_iter(sequences.into_iter().map(Iterator::peekable));
     iter::from_fn(move || {
         let least = sequences

@@ -60,7 +60,7 @@ fn records_are_lines_of_a_zone_file() {
     let strings = dkim.strip_prefix("one._domainkey.example.org. IN TXT \"v=DKIM1; k=rsa; p=");
     let strings: Vec<&str> = strings.unwrap().split("\" \"").collect();
     assert!(
-        strings.len() == 2 && strings.iter().all(|string| string.len() <= MAX_STRING),
+        strings.len() == 2 && strings.iter().all(|string| string.len() <= MAX_TXT_STRING_BYTES),
         "{dkim}"
     );
 }
