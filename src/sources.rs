@@ -82,13 +82,13 @@ pub struct Shortcuts {
     disable_auth: bool,
 }
 
-/// The sources of a process: its options, the environment, and the file that they name.
+/// The sources from which a process reads its configuration: its command-line options, the environment, and the file that these name.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Sources {
     /// Options of all commands.
     #[command(flatten)]
     pub overrides: Overrides,
-    /// Further options.
+    /// The options that are shorthands for settings, such as `--port`.
     #[command(flatten)]
     pub shortcuts: Shortcuts,
 }

@@ -152,7 +152,8 @@ impl Config {
         self.auth.default_domain.as_ref().unwrap_or(&self.server.hostname)
     }
 
-    /// The tier that a tenant's plan names. `None` for a tenant without a tier.
+    /// Looks up a tenant's tier (a named set of limits and features) by its name. `None` without a name, or if no such tier is
+    /// configured.
     pub fn tier_of(&self, name: Option<&str>) -> Option<&Tier> {
         self.tiers.get(name?)
     }
@@ -296,7 +297,8 @@ impl Config {
         table.get(key)
     }
 
-    /// Removes listeners that are not opened, and TLS where it is disabled.
+    /// Drops the listeners that are disabled or need a feature that is off (TLS or AUTH). If TLS is off, turns it off on the remaining
+    /// listeners too.
     pub(crate) fn resolve(&mut self) {
         let (has_tls, has_auth) = (self.tls.enabled, self.auth.enabled);
         self.listeners

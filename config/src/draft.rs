@@ -179,7 +179,7 @@ impl Draft {
         self.origins.insert(path, origin);
     }
 
-    /// Sets the hosts of the listener `mx`, and keeps its port.
+    /// Sets the IP addresses to which the SMTP listener named `mx` binds, and keeps its port.
     fn set_hosts(&mut self, origin: &SettingOrigin, hosts: &str) {
         let listener = self.config.listeners.entry("mx".to_owned()).or_default();
         let port = listener.bind.first().map_or(SMTP_PORT, SocketAddr::port);
@@ -201,7 +201,7 @@ impl Draft {
         }
     }
 
-    /// Sets the port of the listener `mx`, and keeps its hosts.
+    /// Sets the port of the SMTP listener named `mx`, and keeps its IP addresses.
     fn set_port(&mut self, origin: &SettingOrigin, port: &str) {
         let bind = self
             .config
@@ -336,7 +336,7 @@ impl<'o> LineIndex<'o> {
     }
 }
 
-/// The path of a setting as TOML writes it. Empty names are left out.
+/// Joins names into a dotted TOML key, such as `routes."example.org".kind`. Empty names are left out.
 pub(crate) fn path(names: &[&str]) -> String {
     let is_bare = |name: &str| {
         name.bytes()

@@ -26,7 +26,7 @@ pub fn describe_not_pem(content: &[u8]) -> Option<&'static str> {
         ([IDENTIFIER, ..], _) => {
             "the file is a bundle in PKCS #7; convert it with: openssl pkcs7 -print_certs -inform DER -in FILE -out NEW.pem"
         }
-        // The version of a certificate, or the serial number of one without a version.
+        // A certificate's inner SEQUENCE begins with its version (tag 0xa0), or, if it has none, with its serial number (tag 0x02).
         (_, Some([0xa0 | 0x02, ..])) => {
             "the certificate is in DER, not PEM; convert it with: openssl x509 -inform DER -in FILE -out NEW.pem"
         }

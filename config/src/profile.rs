@@ -18,7 +18,7 @@ choices! {
 }
 
 impl Profile {
-    /// The profile's settings, as texts of configuration files; the later override the earlier.
+    /// The profile's default settings, as TOML texts. A later text overrides an earlier text.
     pub(crate) const fn texts(self) -> &'static [&'static str] {
         match self {
             Self::Development => &[TIERS, DEVELOPMENT],

@@ -67,7 +67,7 @@ fn comment(text: &mut String, lines: &[&str]) {
     }
 }
 
-/// All settings of a section with their documentation.
+/// Appends all settings of a section to the sample configuration, each below its documentation.
 fn settings(text: &mut String, section: &dyn Section, is_set: impl Fn(&Key) -> bool) {
     for key in section.keys() {
         text.push('\n');

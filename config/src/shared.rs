@@ -29,7 +29,8 @@ impl Sourced {
         shared
     }
 
-    /// This node's own settings, with those of the cluster instead of its shared ones.
+    /// Combines this node's own (per-node) settings with the cluster-wide settings in `shared`, which replace the node's local values
+    /// of those settings.
     ///
     /// # Errors
     /// Fails for settings that this version does not know, or that conflict with those of this node.
@@ -53,14 +54,14 @@ impl Sourced {
 }
 
 impl Explained {
-    /// The value, unless it is the default.
+    /// The setting's value in TOML; `None` if the setting is unset or just has its built-in default.
     fn given(&self) -> Option<&str> {
         self.value
             .as_deref()
             .filter(|_| self.origin != SettingOrigin::Default)
     }
 
-    /// The named section that the setting is in.
+    /// The named section that contains this setting, such as `tiers.free`; `None` for a plain section such as `smtp`.
     fn table(&self) -> Option<&str> {
         let (table, _) = self.key.rsplit_once('.')?;
         table.contains('.').then_some(table)

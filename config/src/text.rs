@@ -16,7 +16,8 @@ pub fn to_utf8(content: Vec<u8>) -> Vec<u8> {
     }
 }
 
-/// The text of a file in UTF-16, without its byte order mark. Without one, its first character must be ASCII.
+/// Decodes a UTF-16 file and strips its byte order mark. A file without a byte order mark is recognised only if its first character is
+/// ASCII. `None` if the file is not UTF-16.
 pub fn from_utf16(content: &[u8]) -> Option<String> {
     let unit = match content {
         [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => u16::from_le_bytes,

@@ -205,7 +205,7 @@ const TIPS: &[(&str, &str)] = &[
     ),
 ];
 
-/// What the first words of a command line are in our vocabulary.
+/// How a command from another mail server is handled: its first words are replaced by our command, or the user gets a tip.
 enum Habit {
     /// The first `length` words stand for `replacement`.
     Synonym {
@@ -262,7 +262,8 @@ pub(super) fn parse(
 
     match parser(&words) {
         Ok(matches) => accept_if_safe(matches, &words, is_guess, error),
-        // Our verb does not exist here either, so the error names the word that was typed.
+        // The command is still unknown after the verb was replaced, so return the first error, which names the word that the user
+        // typed.
         Err(next) if is_unknown_command(&next) => Err(error),
         Err(next) => Err(next),
     }

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 const ACTOR: &str = "path class phase since restarts depth oldest handled mean longest last_failure";
 
-/// The operations whose answer consists only of a receipt and notes.
+/// The operations whose answer consists only of a `receipt` (the record of the change) and `notes` for the user.
 const CHANGES: [&str; 28] = [
     "account add",
     "account app-password remove",

@@ -27,8 +27,8 @@ const NOT_PUBLIC: [&str; 13] = [
     "fe80::/10",
 ];
 
-/// Small IPv6 networks in which all clients of IPv4 can appear: mapped (RFC 4291), translated (RFC 6052, RFC 8215), or by
-/// Teredo (RFC 4380).
+/// Small IPv6 networks that can stand for every IPv4 client on the internet: IPv4-mapped addresses (RFC 4291), NAT64 (RFC 6052, RFC
+/// 8215) and Teredo (RFC 4380).
 const WITH_IPV4: [&str; 4] = ["::/64", "64:ff9b::/96", "64:ff9b:1::/48", "2001::/32"];
 
 impl Checks<'_> {

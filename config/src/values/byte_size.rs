@@ -25,7 +25,7 @@ const UNITS: [(&str, u64); 9] = [
     ("B", 1),
 ];
 
-// SMTP_MAX_MESSAGE_SIZE is usually a number of bytes.
+// A plain number of bytes is accepted too, because the environment variable `SMTP_MAX_MESSAGE_SIZE` usually has no unit.
 text_setting!(ByteSize: "a size", "\"50MiB\" or \"50MB\"", |text| from_str(text).or_else(|| from_str(text).map(Self::bytes)));
 
 impl ByteSize {

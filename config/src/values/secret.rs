@@ -56,7 +56,7 @@ impl SecretReference {
         }
     }
 
-    /// The reference that a setting for a certificate or its key has instead of a path.
+    /// Parses the path in a certificate or key setting as a reference to a secret, such as `env:NAME`. `None` for an ordinary path.
     pub fn in_path(path: &Path) -> Option<Self> {
         Self::new(path.to_str()?)
     }

@@ -24,7 +24,7 @@ pub struct SyncedItem {
     pub lowest_day: Option<u16>,
 }
 
-/// The day of a time in seconds since 1970.
+/// Converts Unix seconds to days since 1970, clamped to the range that a sync key can hold.
 pub fn day_of(seconds: i64) -> u16 {
     (seconds / 86_400).clamp(0, i64::from(SyncState::NOTHING - 1)) as u16
 }

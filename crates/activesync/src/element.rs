@@ -73,7 +73,7 @@ impl Element {
         }
     }
 
-    /// The children with a tag.
+    /// All child elements that have this tag.
     pub fn all(&self, tag: Tag) -> impl Iterator<Item = &Self> {
         self.children().iter().filter(move |child| child.tag == tag)
     }
@@ -116,12 +116,12 @@ impl Element {
         self.child(tag).map(Self::text)
     }
 
-    /// The number in a child.
+    /// Parses the text of the first child element with this tag as a number.
     pub fn number<T: FromStr>(&self, tag: Tag) -> Option<T> {
         self.text_of(tag)?.trim().parse().ok()
     }
 
-    /// The Boolean in a child. An empty element is true.
+    /// Reads the first child element with this tag as a Boolean: `0` is false, and any other text, even an empty one, is true.
     pub fn flag(&self, tag: Tag) -> Option<bool> {
         self.text_of(tag).map(|text| text != "0")
     }

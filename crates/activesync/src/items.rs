@@ -76,7 +76,8 @@ impl ItemClass {
         Some(elements)
     }
 
-    /// The object for an `Add`. It gets `uid` unless the client has chosen one.
+    /// Builds the iCalendar or vCard object for a client's `Add` command. The object gets the UID `uid` unless the client has chosen a
+    /// UID.
     pub fn create(self, uid: &str, data: &Element, context: &ItemContext) -> Result<Component, ItemError> {
         let chosen = [cal::UID, cal::ClientUid]
             .into_iter()

@@ -38,7 +38,8 @@ impl SyncState {
     /// The start of a filter that no item passes.
     pub const NOTHING: u16 = u16::MAX;
 
-    /// The state of a client that has nothing of a folder with these counters.
+    /// The sync state of a client that has no items yet. `modseq` is the folder's highest MODSEQ, and `uid_next` the UID of its next
+    /// item.
     pub fn first(modseq: u64, uid_next: u32) -> Self {
         Self {
             modseq,
@@ -79,7 +80,7 @@ impl SyncState {
         Base64UrlUnpadded::encode_string(&octets)
     }
 
-    /// The state in a key, if it was sealed with this secret.
+    /// Decodes a sync key into the client's sync state. `None` if the key is malformed, or its MAC was not made with `secret`.
     pub fn open(key: &str, secret: &[u8; 32]) -> Option<Self> {
         let mut buffer = [0; 48];
         let (signed, mac) = Base64UrlUnpadded::decode(key, &mut buffer)

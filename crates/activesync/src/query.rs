@@ -57,7 +57,7 @@ pub struct CommandTags {
 }
 
 impl CommandTags {
-    /// The answer with one of the status codes that all commands have. MS-ASCMD §2.2.2
+    /// Builds this command's error response, with one of the status codes that are common to all commands. MS-ASCMD §2.2.2
     pub fn refusal(self, status: u8) -> Element {
         self.root.with([self.status.text(status)])
     }

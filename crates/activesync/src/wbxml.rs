@@ -167,8 +167,8 @@ pub fn encode(root: &Element) -> Vec<u8> {
     out
 }
 
-/// Writes a document and the parts that it refers to: their number, the offset and length of each, and then their octets.
-/// MS-ASCMD §2.2.1.10.1.1
+/// Encodes a multipart response: the number of parts, the offset and length of each part, and then their bytes. The WBXML document
+/// `root` is the first part. MS-ASCMD §2.2.1.10.1.1
 pub fn multipart(root: &Element, mut parts: Vec<Vec<u8>>) -> Vec<u8> {
     parts.insert(0, encode(root));
     let (mut out, mut offset) = ((parts.len() as u32).to_le_bytes().to_vec(), 4 + 8 * parts.len());

@@ -266,7 +266,8 @@ impl<'t> Imported<'t> {
     }
 }
 
-/// The hash of a password with the salt of another hash. The salt of each block is the beginning of the previous block's hash.
+/// Hashes a password with bigcrypt (DES crypt for each eight bytes), using the salt of the stored hash `other`. The salt of each
+/// further block is the beginning of the previous block's hash.
 fn big_crypt(password: &[u8], other: &str) -> Option<String> {
     let mut hash = other.get(..2)?.to_owned();
     for part in password.chunks(DES_BYTES) {

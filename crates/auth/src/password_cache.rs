@@ -33,7 +33,8 @@ pub struct SavedPasswords {
 /// Verified passwords.
 pub struct PasswordCache {
     key: Zeroizing<[u8; 32]>,
-    /// The first half of a hash finds the second half, which is compared in constant time.
+    /// The keyed hashes of verified passwords, each split in two: the first half is the map's key, and the second half is compared in
+    /// constant time.
     entries: ExpiringMap<[u8; 16], [u8; 16]>,
     /// The passwords of open connections, keyed by the memory address of their holder.
     held: HashMap<usize, (PasswordHolder, Halves)>,
@@ -72,7 +73,8 @@ impl PasswordCache {
         self.entries.insert(now, first, now + lifetime, second);
     }
 
-    /// Keeps a verified password for [`Self::export`] as long as the holder exists.
+    /// Remembers a verified password for as long as the connection `holder` is open, so that [`Self::export`] includes it even after
+    /// its cache entry has expired.
     pub fn hold(
         &mut self,
         holder: PasswordHolder,
@@ -89,7 +91,7 @@ impl PasswordCache {
         self.held.insert(holder.as_ptr().addr(), (holder, hash));
     }
 
-    /// The passwords that are held or have not expired.
+    /// Exports the hashes of the cached passwords that have not expired, or whose connection is still open.
     pub fn export(&self, now: Tick) -> SavedPasswords {
         let held = self.held.values().filter(|(holder, _)| holder.strong_count() > 0);
         SavedPasswords {

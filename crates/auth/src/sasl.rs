@@ -197,7 +197,8 @@ impl Exchange {
             .unwrap_or_else(|(name, why)| ExchangeStep::Refused(name, why))
     }
 
-    /// Answers [`ExchangeStep::Verifier`]; with a decoy if there is no such account. `nonce` must be random.
+    /// Continues a SCRAM exchange with the verifier that [`ExchangeStep::Verifier`] has asked for. For an unknown account, the caller
+    /// passes a fake verifier (a decoy). `nonce` must be random.
     pub fn verifier(&mut self, verifier: ScramVerifier, nonce: [u8; NONCE_LENGTH]) -> ExchangeStep {
         match mem::replace(&mut self.progress, ExchangeState::Ended) {
             ExchangeState::ScramVerifier(name, first) => {

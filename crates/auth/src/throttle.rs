@@ -146,7 +146,8 @@ impl LoginThrottle {
         self.accounts.insert(now, account, failures.expiry, failures);
     }
 
-    /// Makes the address known to the account. Failures stay counted, or an attacker with an account could reset them.
+    /// Records a successful login, so that the account counts this IP address as known. Earlier failures stay counted, or an attacker
+    /// with an account could reset them by logging in.
     pub fn succeed(&mut self, now: Tick, peer: IpAddr, name: &LoginName) {
         let key = (PeerPrefix::address(peer), account_key(name));
         let none = Failures {

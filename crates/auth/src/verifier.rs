@@ -132,8 +132,8 @@ impl ScramVerifier {
         &self.salt
     }
 
-    /// A verifier that looks the same to a client and matches no password: it has the keys of a decoy. For a suspended
-    /// account.
+    /// Makes the SCRAM verifier for a suspended account. It keeps the salt and iteration count, which clients see, but has the keys of
+    /// the fake verifier `decoy`, so no password matches.
     pub fn barred(&self, decoy: &Self) -> Self {
         Self {
             iterations: self.iterations,

@@ -28,7 +28,7 @@ impl BusyType {
         }
     }
 
-    /// How an entry takes up time, by its TRANSP and STATUS. Tasks and journal entries do not.
+    /// The free-busy type of a calendar entry, from its TRANSP and STATUS. Tasks and journal entries always count as free.
     pub fn of(entry: &Component) -> Self {
         match entry.name() {
             "VEVENT" if entry.is("TRANSP", "TRANSPARENT") || entry.is("STATUS", "CANCELLED") => Self::Free,

@@ -6,8 +6,8 @@ use crate::{CalendarError, Component, Property, Result, card_in_version_3};
 
 /// The most lines of both cards together. It is limited because each line is compared with all others.
 const MAX_LINES: usize = 1000;
-/// The most lines that the other card may add. Each may rewrite all text, so this and the limit on text bound the work. Photos and
-/// the like are only moved.
+/// The most lines that the second vCard of a merge may have. Adding one line may rewrite all the card's text, so this limit and the
+/// limit on text size bound the work. Photos and the like are only moved, not rewritten.
 const MAX_ADDED_LINES: usize = 200;
 const MAX_TEXT_BYTES: usize = 64 << 10;
 const MEDIA: [&str; 4] = ["PHOTO", "LOGO", "SOUND", "KEY"];
@@ -25,14 +25,14 @@ const SINGLE: [&str; 7] = [
     "DEATHDATE",
     "DEATHPLACE",
 ];
-/// Two lines that differ only in these parameters are the same fact.
+/// The vCard parameters that are ignored when looking for duplicates: two lines that differ only in these parameters count as equal.
 const MINOR_PARAMS: [&str; 5] = ["TYPE", "PREF", "PROP-ID", "PID", "VALUE"];
 /// Apple's property that holds the label for the other lines of its vCard group.
 const LABEL: &str = "X-ABLABEL";
 /// Apple's line with the country of the address in its group.
 const COUNTRY: &str = "X-ABADR";
 
-/// Adds to `card` all that `other` says. A second name becomes a nickname, and a second birthday a line of the note.
+/// Merges the vCard `other` into `card`. A second name becomes a nickname, and a second birthday becomes a line in the NOTE property.
 ///
 /// # Errors
 /// Fails if the cards have too many lines, or too much text.

@@ -59,7 +59,7 @@ pub(crate) fn upgrade(card: &mut Component) {
     complete(card);
 }
 
-/// Sets the version, and adds the properties that it requires.
+/// Sets a vCard's VERSION to 3.0, and adds the properties FN and N if they are missing, because that version requires them.
 fn complete(card: &mut Component) {
     card.set(Property::new("VERSION", "3.0"));
     if card.text("FN").is_none_or(|name| name.trim().is_empty()) {

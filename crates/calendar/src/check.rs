@@ -15,8 +15,8 @@ pub const MAX_INSTANCES: usize = 10_000;
 /// The longest UID, in bytes. It is limited because it is a key in the store.
 pub(crate) const MAX_UID: usize = 1_000;
 const YEAR: i64 = 365 * DAY;
-/// The limit of instances is checked for this many years, after which dates and weekdays repeat, or for three times as many instances
-/// as it allows. Beyond that, the budget of each query applies.
+/// For how many years a recurring event is checked against [`MAX_INSTANCES`] when it is stored; dates and weekdays repeat after 28
+/// years. The check also ends after three times that many instances. Beyond that, only the work limit of each query applies.
 const CHECKED_YEARS: i64 = 28;
 
 /// The kinds of components that a calendar holds.
@@ -209,7 +209,7 @@ fn check_density(series: &Series, budget: &mut Budget) -> Result<()> {
     }
 }
 
-/// A range that contains all instances in any zone.
+/// A time range that contains all instances of the series, whichever time zone is used for floating times.
 fn bounds(series: &Series, budget: &mut Budget) -> TimeRange {
     let ends = series
         .rules

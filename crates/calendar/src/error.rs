@@ -73,7 +73,8 @@ impl Budget {
         Self(Self::default().0.saturating_mul(count))
     }
 
-    /// Runs `work` with the steps of one object, or with fewer if fewer are left, and subtracts those that it has used.
+    /// Runs `work` with the work budget for one calendar object, or with less if less is left, and subtracts the steps used from this
+    /// budget.
     pub fn share<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
         let given = self.0.min(Self::default().0);
         let mut part = Self(given);

@@ -17,7 +17,8 @@ pub struct Export {
     head: Component,
     /// The first year in which each known zone is used. The VTIMEZONE of one object may not cover the others.
     first_years: BTreeMap<String, i16>,
-    /// The TZID in the file for the TZID and rules in an object. Outlook gives different zones the same name.
+    /// Maps a custom time zone (its TZID and a hash of its rules) to the TZID that it gets in the exported file. The TZID alone is not
+    /// enough, because Outlook gives different zones the same name.
     custom: BTreeMap<(String, u128), String>,
     entries: Vec<u8>,
 }

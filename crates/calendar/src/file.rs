@@ -172,7 +172,7 @@ impl<'a> ItemFile<'a> {
         Ok(calendar)
     }
 
-    /// A VCALENDAR with these entries, and with the zones that the file defines for them.
+    /// Parses the file's components in `pieces` into one VCALENDAR, and adds the VTIMEZONEs that the file defines for them.
     fn calendar(&self, pieces: &[Piece], first: &Piece, reader: &mut LenientReader) -> Result<Component> {
         let mut calendar = Component::calendar();
         for piece in pieces {
@@ -226,7 +226,7 @@ fn drop_deleted_overrides(calendar: &mut Component, repairs: &mut Repairs) {
     }
 }
 
-/// Gives an object a UID, if it has none that it can keep.
+/// Gives an imported object a generated UID if its own UID is missing, too long, or shared with another item of the file.
 fn give_uid(object: &mut Component, group: &Group, first: &Piece, repairs: &mut Repairs) {
     let mut hash = first.content;
     match object.uid().filter(|uid| !uid.trim().is_empty()) {

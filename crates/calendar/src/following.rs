@@ -53,7 +53,7 @@ pub fn split_series(calendar: &mut Component, at: i64, uid: &str) -> Result<Opti
     Ok(Some(rest))
 }
 
-/// An object with only the master, without some of its properties.
+/// A VCALENDAR that contains only a copy of the master entry, without the properties named in `without`.
 fn alone(master: &Component, without: &[&str]) -> Component {
     let mut entry = master.clone();
     entry
@@ -64,7 +64,7 @@ fn alone(master: &Component, without: &[&str]) -> Component {
     calendar
 }
 
-/// Keeps the overrides, RDATEs and EXDATEs of the instances in a range.
+/// Removes the overrides, RDATEs and EXDATEs of all instances whose original start is outside of `range`.
 fn keep_exceptions(calendar: &mut Component, master: &Component, zones: &Zones, range: TimeRange) {
     calendar.components.retain(|entry| {
         entry

@@ -175,7 +175,7 @@ pub fn remove_stray_overrides(calendar: &mut Component, zones: &Zones) -> Result
     Ok(())
 }
 
-/// The instant by which a RECURRENCE-ID or EXDATE names an instance of a master's series. It need not be that of the
+/// Converts a RECURRENCE-ID or EXDATE to the Unix time that identifies the instance in the series of `master`. That can differ from the
 /// time as written: Exchange names an instance of an all-day series by its midnight in some zone.
 pub fn recurrence_instant(id: When, master: Option<&Component>, zones: &Zones) -> i64 {
     zones.instant(&align(id, master.and_then(start_of).as_ref(), zones))

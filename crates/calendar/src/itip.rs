@@ -278,11 +278,12 @@ fn remove_past(messages: &mut Vec<ItipMessage>, old: Option<&Component>, time: i
     });
 }
 
-/// Records in the sender's copy what became of the messages: SCHEDULE-STATUS of each address that has one.
+/// Records in the sender's copy of an event whether its scheduling messages were sent: sets SCHEDULE-STATUS on each organizer or
+/// attendee for whose address `status` returns a value.
 pub fn set_statuses(calendar: &mut Component, status: impl Fn(&str) -> Option<&'static str>) {
     let of_organizer = organizer(calendar).and_then(Property::address);
     for person in calendar.entries_mut().flat_map(people) {
-        // The status of a reply belongs to ORGANIZER, also if the organizer attends. RFC 6638 §3.2.2.3
+        // The delivery status of a reply goes on the ORGANIZER line, never on the organizer's own ATTENDEE line. RFC 6638 §3.2.2.3
         if person.name() == "ATTENDEE" && person.address() == of_organizer {
             continue;
         }

@@ -28,11 +28,11 @@ const SINGLE: [&str; 6] = ["UID", "DTSTART", "DTEND", "DUE", "DURATION", "RECURR
 pub struct Repair {
     /// A description of the repair, for the owner of the item.
     pub text: String,
-    /// Whether nothing was lost, and many items of a file are likely to have the same text.
+    /// Whether the repair is routine: it has lost no data, and many items of a file are likely to get the same description.
     pub is_routine: bool,
 }
 
-/// The repairs of one item, each once.
+/// The descriptions of the repairs that were made to one event or card, without duplicates.
 #[derive(Default)]
 pub(crate) struct Repairs(pub(crate) Vec<Repair>);
 
@@ -183,7 +183,8 @@ pub(crate) fn mend_entries(calendar: &mut Component, repairs: &mut Repairs) -> b
     has_changed_zones
 }
 
-/// Mends what the entries of a series must agree in. The zones of the VCALENDAR must be resolved.
+/// Repairs inconsistencies between the master and the overrides of a recurring event. The time zones of the VCALENDAR must be resolved
+/// first.
 pub(crate) fn mend_series(calendar: &mut Component, repairs: &mut Repairs) {
     if midnight::mend_instance_ids(calendar, None) {
         repairs.routine("an instance that was named by midnight is now named by its start");

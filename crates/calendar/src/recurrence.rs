@@ -183,8 +183,8 @@ impl Recurrence {
         to_civil(self.week_beginning(local) + 3 * DAY).year().into()
     }
 
-    /// Collects the matching days of a period, or the period itself if it is shorter. Returns a local time before
-    /// which no other period has a match.
+    /// Appends to `bases` the days of a recurrence period that the rule allows, or the period's own start if the period is shorter than
+    /// a day. Returns the local time at which the search continues: no other period has a match before it.
     fn fill(&self, period: i64, bases: &mut Vec<i64>, budget: &mut Budget) -> Result<i64> {
         let (mut local, end) = (
             self.beginning(period),
@@ -200,7 +200,8 @@ impl Recurrence {
         Ok(local)
     }
 
-    /// `None` if the BY parts allow this day, hour, minute or second; else the next time that they may allow.
+    /// Tests a local time against the rule's BYMONTH, BYDAY and other BY parts. Returns `None` if they allow it, and otherwise the next
+    /// time that they may allow.
     fn skip(&self, local: i64) -> Option<i64> {
         let (rule, time) = (&self.rule, to_civil(local));
         let midnight = local - local.rem_euclid(DAY);
@@ -320,7 +321,8 @@ fn complete(rule: &mut Rrule, start: &When) {
     }
 }
 
-/// Whether a sorted list is empty or has the `nth` of `count` things, counted from either end.
+/// Whether a sorted BY list of a rule allows position `nth` out of `count`, such as day 30 of 31. Negative values count from the end,
+/// and an empty list allows everything.
 fn allows(values: &[i16], nth: i16, count: i16) -> bool {
     values.is_empty()
         || values.binary_search(&nth).is_ok()

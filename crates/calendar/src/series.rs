@@ -123,8 +123,8 @@ pub(crate) struct SeriesEntry<'a> {
     end: Option<When>,
     /// The value of RECURRENCE-ID; `None` for the master.
     pub id: Option<When>,
-    /// The original starts of the generated instances that this entry describes: for an override, none unless it has
-    /// RANGE=THISANDFUTURE.
+    /// The range of original start times of the generated instances to which this entry applies. For an override it is empty, unless
+    /// the override has RANGE=THISANDFUTURE.
     pub ids: TimeRange,
     /// Whether an instance also matches a range that begins at its end, and one that ends at its start. RFC 4791
     /// §9.9 has this for some tasks.
@@ -323,8 +323,8 @@ impl<'a, 'z> Series<'a, 'z> {
         entry.start.local() - align(id.clone(), Some(&entry.start), self.zones).local()
     }
 
-    /// Visits the instances of an entry that have no override of their own, and whose original start is in `ids`
-    /// or which are periods.
+    /// Calls `visit` for the generated instances of an entry that have no override of their own: those whose original start is in
+    /// `ids`, and those that come from a PERIOD in RDATE.
     pub(crate) fn any_generated(
         &self,
         entry: &SeriesEntry<'a>,
@@ -390,7 +390,7 @@ impl<'a, 'z> Series<'a, 'z> {
         Ok(self.excluded.contains(&instant) || self.overrides.contains_key(&instant))
     }
 
-    /// The instance at the times that an entry states.
+    /// The instance at the start and end that are written in the entry itself, without expanding any recurrence rule.
     pub(crate) fn own_instance(&self, entry: &SeriesEntry<'a>) -> Instance<'a> {
         self.instance(entry, entry.start.clone(), None, entry.id.clone())
     }

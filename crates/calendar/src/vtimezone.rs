@@ -325,7 +325,8 @@ pub fn vtimezone(tzid: &str, zone: &TimeZone, from_year: i16) -> Component {
     component
 }
 
-/// The rule of changes that still repeat in the regular years, and how many of the last ones follow it.
+/// Derives a yearly RRULE from a zone's offset changes in the years from [`REGULAR_YEAR`] on. Also returns how many changes at the end
+/// of the list follow that rule.
 fn yearly_rule(changes: &[OffsetChange]) -> Option<(Rrule, usize)> {
     let regular = changes.get(changes.partition_point(|change| change.instant < new_year(REGULAR_YEAR))..)?;
     let (last, earliest) = (regular.last()?.civil(), regular.iter().map(OffsetChange::civil));

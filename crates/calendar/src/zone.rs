@@ -167,7 +167,8 @@ impl YearlyZone {
                 };
             }
         };
-        // Only other years tell the fourth Sunday from the last.
+        // In one year, the fourth Sunday of a month can also be the last. Look at the following years to see which of the two the rule
+        // means.
         let later = OffsetChange::between(zone, year, year.saturating_add(7));
         let onset = |change: OffsetChange| {
             let time = change.civil();
@@ -233,8 +234,8 @@ impl YearlyZone {
         Some(format!("STD{standard}DST{daylight},{start},{end}"))
     }
 
-    /// The IANA name of a zone with these rules: the one that `hint` names if it has these rules in `year`, else a well-known one
-    /// that has them in the next year too.
+    /// Finds the IANA name of a time zone with these rules. The zone named by `hint` is preferred if it has these rules in `year`; any
+    /// other well-known zone must have them in the next year too.
     pub fn name(&self, hint: &str, year: i16) -> Option<String> {
         let own = self.zone()?;
         let agrees = |zone: &TimeZone, years: i16| {

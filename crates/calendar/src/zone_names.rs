@@ -133,7 +133,8 @@ pub(crate) fn guess_zone(name: &str) -> Option<TimeZone> {
     }
 }
 
-/// The zone at the end of a path such as `posix/Europe/Vaduz`. Its last part alone could be any word.
+/// Finds a time zone name with a prefix, such as `Europe/Vaduz` in `posix/Europe/Vaduz`. The last segment alone is not tried, because
+/// it could be any word.
 fn with_prefix(name: &str) -> Option<TimeZone> {
     let mut suffixes = name
         .match_indices('/')

@@ -88,7 +88,7 @@ struct Reader<'a> {
     cells: Vec<(&'a Column, &'a str)>,
     dates: &'a Dates,
     contact: Contact,
-    /// The text of the row's own note columns.
+    /// The texts from the row's "Notes" columns, which go into the vCard's NOTE.
     note: Vec<&'a str>,
     /// Lines that are appended to the note, for values that fit no field of a vCard.
     kept: Vec<String>,
@@ -361,7 +361,8 @@ impl<'a> Reader<'a> {
         self.contact.properties.push(property);
     }
 
-    /// Adds a property with what its title and the label of its group say.
+    /// Adds a vCard property, with the TYPE values or the custom label that its column title and the matching label column (such as
+    /// "Phone 2 - Label") give it.
     fn push_labelled(&mut self, property: Property, group: Group) {
         let mut property = with_types(property, group.place);
         let mut label = self.in_group(Field::Label, group).unwrap_or_default();

@@ -8,7 +8,7 @@ use crate::text::shortened;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Field {
     FullName,
-    /// The full, first or last name, as the other columns show.
+    /// A column titled just "Name". Whether it has the full, first or last name depends on which other name columns the file has.
     Name,
     Given,
     Middle,

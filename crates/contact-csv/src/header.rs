@@ -173,7 +173,7 @@ impl<'a> Header<'a> {
         self.row.width
     }
 
-    /// The rows below, without repetitions of the header.
+    /// The data rows below the header row. Rows that repeat the header are skipped.
     pub(crate) fn rows(&self) -> impl Iterator<Item = Row> {
         self.below.clone().filter(|row| row.cells != self.row.cells)
     }

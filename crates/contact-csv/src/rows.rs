@@ -106,7 +106,8 @@ impl<'a> Rows<'a> {
         between(text, "\"", "\"").unwrap_or(text).to_owned()
     }
 
-    /// The text before the closing quote and what follows the cell, if that quote ends the cell.
+    /// Reads a quoted cell; `opened` is the text after its opening quote. Returns the text up to the closing quote, and the input after
+    /// the cell. `None` if no closing quote ends the cell.
     fn enclosed(&self, opened: &'a str) -> Option<(&'a str, &'a str)> {
         let mut rest = opened.split_once('"')?.1;
         while let Some(behind_pair) = rest.strip_prefix('"') {
@@ -137,7 +138,7 @@ impl Iterator for Rows<'_> {
     }
 }
 
-/// A cell without its padding, and without what marks it as text for a spreadsheet.
+/// Trims a cell, and removes the `="…"` or the leading apostrophe that makes a spreadsheet treat it as text.
 fn plain(cell: &str) -> &str {
     // Phones put invisible Unicode direction marks around a number that is copied.
     let is_invisible = |it| matches!(it, '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}');

@@ -23,7 +23,7 @@ pub struct TableRow {
     pub is_broken: bool,
 }
 
-/// The row that has a certain title, and the rows below it.
+/// Parses a CSV file. Returns the header row, which is found by a column title that `is_wanted_title` accepts, and the rows below it.
 #[must_use]
 pub fn read(file: &str, is_wanted_title: impl Fn(&str) -> bool) -> Option<(TableRow, Vec<TableRow>)> {
     let (text, _) = decode(file.as_bytes());

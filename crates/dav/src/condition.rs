@@ -90,7 +90,7 @@ fn state(rest: &mut &str) -> Result<(IfState, bool), Malformed> {
     Ok((state, not.is_none()))
 }
 
-/// Takes what is between the two characters from the start of `rest`.
+/// If `rest` starts with `open`, consumes it up to `close`, and returns the text between these two characters.
 fn enclosed<'a>(rest: &mut &'a str, open: char, close: char) -> Option<&'a str> {
     let (inner, after) = rest.strip_prefix(open)?.split_once(close)?;
     *rest = after.trim_start();

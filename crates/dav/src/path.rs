@@ -22,7 +22,7 @@ pub fn encode(name: &str) -> String {
     utf8_percent_encode(name, ESCAPED).to_string()
 }
 
-/// The URL of a file, from that of its collection and the names in its path.
+/// Builds the URL of a file: appends `path`, with each segment percent-encoded, to the URL of the WebDAV collection (folder).
 #[must_use]
 pub fn join(collection: &str, path: &str) -> String {
     collection.to_owned() + &path.split('/').map(encode).collect::<Vec<_>>().join("/")

@@ -165,7 +165,7 @@ impl Xml {
         out
     }
 
-    /// The element without the declarations of a document, to be stored.
+    /// Serialises the element for storage, without the XML declaration and the namespace declarations of a whole document.
     #[must_use]
     pub fn fragment(&self) -> String {
         let mut out = String::new();

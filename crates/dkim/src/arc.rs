@@ -52,7 +52,7 @@ impl SignedHeader<'_> {
     }
 }
 
-/// The number of the set that a field belongs to.
+/// The ARC instance number (tag `i`) of a header field, which says to which ARC set the field belongs.
 pub(crate) fn instance(field: &Field<'_>) -> Option<usize> {
     let mut tags = field.value.split(|octet| *octet == b';');
     let number = tags.find_map(|tag| {

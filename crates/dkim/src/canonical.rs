@@ -29,7 +29,7 @@ impl<'a> Field<'a> {
         Some(Self { name, label, value })
     }
 
-    /// Appends the canonical form that the field has with this value.
+    /// Appends this header field to `out` in the DKIM canonicalisation `form`, with `value` in place of the field's own value.
     pub(crate) fn append(&self, form: Canonical, value: &[u8], out: &mut Vec<u8>) {
         match form {
             Canonical::Relaxed => append_field(&self.name, value, out),

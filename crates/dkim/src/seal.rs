@@ -42,7 +42,7 @@ impl MessageSigner {
     }
 }
 
-/// The place of a new set in a chain.
+/// What is needed to add the next ARC set to a message: its instance number, and the state of the existing chain.
 struct NextSet<'h> {
     instance: usize,
     /// The result of verifying the chain when the message arrived, for the tag `cv`.

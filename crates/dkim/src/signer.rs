@@ -84,7 +84,7 @@ impl MessageSigner {
         }
     }
 
-    /// Takes the next octets.
+    /// Feeds the next chunk of the message to the signer, which buffers the header and hashes the body.
     pub fn feed(&mut self, chunk: &[u8]) {
         if let Some(body) = &mut self.body {
             return body.feed(chunk);
@@ -116,14 +116,14 @@ impl MessageSigner {
 
 /// What the signatures of a message cover.
 pub(crate) struct SignedContent {
-    /// The tags `h` and `bh`, in pieces of a line.
+    /// The signature's tags `h` (signed field names) and `bh` (body hash), cut into strings that each fit on one header line.
     tags: Vec<String>,
     /// The canonical form of the fields that `h` lists.
     fields: Vec<u8>,
 }
 
 impl SignedContent {
-    /// Covers the usual fields, and those named in `further`.
+    /// Collects what a signature covers: the body hash, the header fields that are always signed, and the fields named in `further`.
     pub(crate) fn of(header: &[u8], body: Option<BodyHasher>, further: &[&str]) -> Self {
         let (mut tags, fields) = signed_fields(header, further);
         let body = body.unwrap_or_else(BodyHasher::new).finish();
@@ -146,8 +146,8 @@ impl SignedContent {
 }
 
 impl SignatureIdentity<'_> {
-    /// The tags that every kind of signature begins with. The caller supplies the first and the third, which differ between the
-    /// kinds.
+    /// The tags with which DKIM and ARC signatures begin. The caller supplies the first and the third tag, which differ between the
+    /// kinds of signature.
     pub(crate) fn tags(&self, first: &str, third: &str, at: Timestamp) -> Vec<String> {
         vec![
             first.to_owned(),
@@ -203,7 +203,8 @@ pub fn signing_domain(fields: &[u8]) -> Option<DomainName> {
     DomainName::parse(domain).ok()
 }
 
-/// The tag `h` in pieces of a line, and the canonical form of the fields that it lists.
+/// Returns the signature's tag `h` (the names of the signed header fields), cut into strings that each fit on one line, and the
+/// canonical form of those fields.
 fn signed_fields(header: &[u8], further: &[&str]) -> (Vec<String>, Vec<u8>) {
     let fields: Vec<_> = split_header(header).filter_map(split_field).collect();
     let (mut pieces, mut piece, mut canonical) = (Vec::new(), "h=".to_owned(), Vec::new());

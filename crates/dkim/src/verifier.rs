@@ -26,7 +26,7 @@ impl MessageVerifier {
         Self::default()
     }
 
-    /// Takes the next octets.
+    /// Feeds the next chunk of the message to the verifier.
     pub fn feed(&mut self, chunk: &[u8]) {
         if let Some(bodies) = &mut self.bodies {
             bodies.iter_mut().for_each(|(_, body)| body.feed(chunk));
@@ -37,7 +37,7 @@ impl MessageVerifier {
         }
     }
 
-    /// Ends the message.
+    /// Ends the input, and returns the message's header with the hashes of its body, ready for checking signatures.
     pub fn finish(self) -> ReceivedMessage {
         let bodies = self.bodies.unwrap_or_else(|| hashers(&self.header));
         ReceivedMessage {
@@ -190,7 +190,8 @@ impl SignedHeader<'_> {
         )
     }
 
-    /// Each mention of a name takes the next such field from the bottom, if there is one. RFC 6376 §5.4.2
+    /// The header fields that a signature's tag `h` lists in `names`. Each repetition of a name selects the next field with that name
+    /// from the bottom, if there is one. RFC 6376 §5.4.2
     fn listed_fields(&self, names: &str) -> Vec<&Field<'_>> {
         let mut taken = vec![0; self.fields.len()];
         let take = |name| {

@@ -143,7 +143,8 @@ pub(crate) fn read(file: &[u8], work: &Budget, output: &mut Output) {
 fn read_xml(xml: &str, format: Format, output: &mut Output) {
     let mut reader = Reader::from_str(xml);
     reader.config_mut().expand_empty_elements = true;
-    // For each open element: its role, and the innermost role that says whether its content is text.
+    // The stack of open XML elements. Each has its own role, and the role (its own or inherited) that decides whether its content is
+    // extracted as text.
     let mut open: Vec<(Role, Role)> = Vec::new();
 
     while open.len() < MAX_DEPTH && !output.is_full() {

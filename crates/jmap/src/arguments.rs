@@ -72,7 +72,7 @@ pub fn take_property<T: DeserializeOwned>(object: &mut JsonObject, name: &str) -
     take(object, name).map_err(|why| JmapError::invalid_property(name, why))
 }
 
-/// Refuses the properties that are left when all that can be set were taken.
+/// Fails with `invalidProperties` unless `object` is empty. Call it after removing all properties that a client may set.
 pub fn no_other_properties(object: &JsonObject) -> Result<()> {
     if object.is_empty() {
         return Ok(());

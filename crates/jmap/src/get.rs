@@ -62,7 +62,7 @@ impl GetCall {
             .any(|name| name == property || name == Self::ALL)
     }
 
-    /// Sets the ids, if the client has asked for all objects.
+    /// If the client has asked for all objects (`ids` is null), fills `ids` with the ids that `all` returns.
     pub fn or_all<I: IntoIterator<Item = String>>(&mut self, all: impl FnOnce() -> I) {
         let all = || all().into_iter().take(MAX_OBJECTS_IN_GET + 1).collect();
         self.ids.get_or_insert_with(all);

@@ -162,7 +162,7 @@ impl QueryCall {
         })
     }
 
-    /// The response, from the ids of all objects that match, in order.
+    /// Builds the `/query` response. `ids` has the ids of all matching objects, in sort order.
     pub fn respond(&self, state: &str, can_calculate_changes: bool, ids: &[String]) -> Result<Value> {
         let index_of = |wanted: &str| ids.iter().position(|id| id == wanted);
         let id_at = |index: usize| ids.get(index).cloned().unwrap_or_default();

@@ -55,7 +55,8 @@ pub fn marked_preview(text: &str, words: &[String]) -> Option<String> {
     marked(text, words, CONTEXT_OCTETS, MAX_PREVIEW_OCTETS)
 }
 
-/// A text as HTML with the words marked, from `context` octets before the first one; `None` if it has none.
+/// Builds a search snippet: the text as HTML with the search words highlighted, starting up to `context` bytes before the first match.
+/// `None` if no word matches.
 fn marked(text: &str, words: &[String], context: usize, limit: usize) -> Option<String> {
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     let words = words.iter().map(|word| without_accents(word).into_owned());

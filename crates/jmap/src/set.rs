@@ -106,7 +106,7 @@ impl SetCall {
         unique(take(&mut self.destroy).iter().map(|id| self.ids.resolve(id)))
     }
 
-    /// Reports a new object by its `id` and the other properties that the server has set.
+    /// Records the outcome of creating an object: an error, or the new object's `id` with the other properties that the server has set.
     pub fn created(&mut self, creation_id: &str, outcome: Result<Value>) {
         if let Some(id) = outcome.as_ref().ok().and_then(|object| object["id"].as_str()) {
             self.ids.insert(creation_id, id);
@@ -208,7 +208,7 @@ pub struct CopyCall {
     pub if_from_in_state: Option<String>,
     /// The copies. The `id` of each is that of its original.
     pub set: SetCall,
-    /// The ids of the originals by creation id, if they are to be destroyed.
+    /// Pairs of a copy's creation id and the id of its original. Filled only if the originals are to be destroyed after copying.
     originals: Vec<(String, Value)>,
     destroy_if_in_state: Option<String>,
 }

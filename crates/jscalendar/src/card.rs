@@ -80,8 +80,8 @@ const ENTRIES: &[EntryLine] = &[
     ("personalInfo", "INTEREST", &[Content("value", Text), Constant("kind", "interest")]),
 ];
 
-/// The fields of N or ADR in the order of display: the position of each, and the kinds of components that it takes. A field is read
-/// as the first kind. The further fields of RFC 9554 repeat these, and few clients know them.
+/// Maps the fields of a vCard's N or ADR, in display order, to JSContact components: each field's position, and the component kinds
+/// that are written to it. Reading a field gives the first kind. RFC 9554's extra fields repeat these, and few clients know them.
 type ComponentKinds = &'static [(usize, &'static [&'static str])];
 
 #[rustfmt::skip]

@@ -45,7 +45,8 @@ fn is_id(text: &str) -> bool {
     (1..=255).contains(&text.len()) && text.bytes().all(is_allowed)
 }
 
-/// The id that an entry names, or else the implied one, made different from those of the `earlier` entries.
+/// Chooses the JSON id of an entry: `named` if it is a valid id, or else the result of `implied`. If `earlier` already has that id, a
+/// different id is derived.
 pub(crate) fn unique_id(named: Option<&str>, implied: impl FnOnce() -> String, earlier: &JsObject) -> String {
     let id = named.filter(|it| is_id(it)).map_or_else(implied, str::to_owned);
     match earlier.contains_key(&id) {
@@ -70,7 +71,8 @@ fn read_line(line: &Property, fields: &[LineField]) -> Option<JsObject> {
     contents.iter().any(|it| entry.contains_key(*it)).then_some(entry)
 }
 
-/// Adds the entries of all lines. Returns the id and the mapping of each entry, by the position of its line.
+/// Converts the vCard or iCalendar lines that `table` knows into JSON map entries, such as those of `emails`, and adds them to
+/// `object`. Returns the id and the table row of each entry, by the position of its line.
 pub(crate) fn read_entries(
     component: &Component,
     table: &[EntryLine],
@@ -176,8 +178,8 @@ impl LineEditor<'_> {
         Ok(())
     }
 
-    /// Writes the members that differ, and notes a new label by its group. Returns whether the line still represents an entry
-    /// afterwards.
+    /// Updates a vCard or iCalendar line with the JSON members that differ between the old and the new entry. A new label goes into
+    /// `labels`, under the line's vCard group. Returns whether the line still represents an entry afterwards.
     fn write_line(
         &self,
         line: &mut Property,
@@ -227,7 +229,8 @@ impl LineEditor<'_> {
         Ok(())
     }
 
-    /// Writes a map whose keys are the values of lines. `read` gives the entry of a line, and `write` the line of an entry.
+    /// Writes a JSON map whose keys are stored as the values of vCard or iCalendar lines, one line for each key. `read` converts a line
+    /// to a map entry, and `write` converts an entry to a line.
     pub(crate) fn write_keyed(
         &mut self,
         property: &str,
@@ -266,7 +269,8 @@ fn relation(line: &Property, (name, param): (&str, &str)) -> Option<(String, Val
     (line.name() == name).then(|| (line.text(), entry()))
 }
 
-/// Reads `keywords`, and `relatedTo` from the lines with a name, whose parameter has the kinds of relation.
+/// Reads the JSON properties `keywords` (from CATEGORIES) and `relatedTo`. `relations` names the line that holds a relation, and its
+/// parameter with the kinds of relation.
 pub(crate) fn read_links(component: &Component, relations: (&str, &str), object: &mut JsObject) {
     put(
         object,

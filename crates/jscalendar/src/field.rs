@@ -138,7 +138,7 @@ pub(crate) fn values<'a>(line: &'a Property, name: &'a str) -> impl Iterator<Ite
     line.params().filter(move |it| it.0 == name).map(|it| it.1)
 }
 
-/// Replaces some values of a parameter.
+/// Removes the values of the parameter `name` for which `is_replaced` is true, and appends the values in `added`.
 pub(crate) fn replace_values<'a>(
     line: &mut Property,
     name: &str,

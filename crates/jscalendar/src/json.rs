@@ -39,7 +39,7 @@ pub(crate) fn string<'a>(object: &'a JsObject, name: &str) -> Option<&'a str> {
     object.get(name)?.as_str()
 }
 
-/// An object, unless it is empty.
+/// Wraps a JSON object as a value; `None` if the object has no members.
 pub(crate) fn filled(object: JsObject) -> Option<Value> {
     (!object.is_empty()).then_some(Value::Object(object))
 }
@@ -77,12 +77,12 @@ pub(crate) fn pointer(path: &[&str]) -> String {
     parts.collect::<Vec<_>>().join("/")
 }
 
-/// Whether the members of the object at a path can have pointers of their own.
+/// Whether a path is short enough, in segments and in bytes, that a patch may point to single members of the object at that path.
 pub(crate) fn is_short(path: &[&str]) -> bool {
     path.len() < MAX_POINTER && path.iter().map(|part| part.len()).sum::<usize>() <= MAX_PATH
 }
 
-/// The object in which a pointer ends, and the name there.
+/// Follows a JSON pointer. Returns the object that contains the pointer's target, and the target's name in that object.
 pub(crate) fn locate<'a>(mut object: &'a mut JsObject, pointer: &str) -> Option<(&'a mut JsObject, String)> {
     let mut parts = pointer
         .split('/')

@@ -64,7 +64,8 @@ pub(crate) fn read(component: &Component, mut object: JsObject) -> JsObject {
                     .into_iter()
                     .for_each(|(name, value)| _ = given.entry(name).or_insert(value));
             }
-            // An array from a line has a few short members.
+            // Let the JSPROP replace an array only if the array still has the fingerprint that the JSPROP names. Arrays from regular
+            // lines have a few short members, so larger arrays are not fingerprinted.
             (Some(given), value)
                 if is_short_array(given) && line.param(REPLACED) == Some(&fingerprint(given)) =>
             {

@@ -212,7 +212,7 @@ struct SeriesChange<'a> {
     has_moved: bool,
     old: &'a JsObject,
     new: &'a JsObject,
-    /// `new` without its recurrence.
+    /// The wanted Event (`new`) without its recurrence properties.
     base: JsObject,
 }
 
@@ -311,7 +311,8 @@ impl<'a> SeriesChange<'a> {
             calendar.components.push(entry);
         }
         for (id, patch) in patches.iter().filter(|(id, _)| !written.contains(id)) {
-            // A period in RDATE says its duration itself.
+            // An unchanged instance that comes from a PERIOD in RDATE needs no override, because the PERIOD already states its
+            // duration.
             let is_period = |patch: &JsObject| {
                 !self.has_moved && self.old_patch(*id).and_then(Value::as_object) == Some(patch)
             };

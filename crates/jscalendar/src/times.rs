@@ -113,7 +113,7 @@ pub(crate) fn parse_local(text: &str) -> Option<DateTime> {
     (time.year() >= 0 && time.to_string() == text).then_some(time)
 }
 
-/// The length between two times, in days for dates.
+/// The duration from `start` to `end`: in whole days if `start` is a date, and otherwise in seconds.
 pub(crate) fn length_between(zones: &EventZones, start: &When, end: &When) -> Length {
     let seconds = (zones.instant(end) - zones.instant(start)).max(0);
     match start.is_date() {
@@ -149,7 +149,7 @@ pub(crate) fn read_times(entry: &Component, zones: &EventZones, object: &mut JsO
     put(object, "showWithoutTime", start.is_date().then(|| true.into()));
 }
 
-/// A local time in the zone that a property names.
+/// Places a local time in the time zone that the Event's `property` names. Without that property, the time is floating.
 fn in_zone(event: &JsObject, property: &str, time: DateTime) -> Result<When> {
     let Some(name) = event.get(property) else {
         return Ok(When::Floating(time));
@@ -229,7 +229,7 @@ pub fn event_period(event: &JsObject, floating: &TimeZone) -> Result<(i64, i64)>
     Ok((zones.instant(&start), zones.after(&start, length)))
 }
 
-/// Replaces `utcStart` and `utcEnd` of JMAP by `start` and `duration`. An Event without a zone gets `usual`.
+/// Replaces JMAP's `utcStart` and `utcEnd` by `start` and `duration`. An Event without a time zone gets the zone named `usual`.
 pub fn set_event_period(event: &mut JsObject, usual: &str) -> Result<()> {
     let zones = Zones::of(&Component::calendar());
     let mut take = |property| {

@@ -98,7 +98,7 @@ pub fn convert(
 struct Conversion<'c> {
     data: &'c Path,
     work: PathBuf,
-    /// The new data directory, in `work`.
+    /// The path of the converted data directory, which is built inside the directory `work`.
     new: PathBuf,
     options: &'c Options,
     watch: &'c mut dyn FnMut(&str) -> ControlFlow<()>,
@@ -161,7 +161,8 @@ impl Conversion<'_> {
         let options = Options {
             reserve_file_octets: 0,
             accept_truncation: false,
-            // Skips the UIDs that the lost commands may have given out.
+            // If commands were lost, open the store like a restored backup, so that it skips the IMAP UIDs that those commands may have
+            // assigned.
             backup_age: has_loss.then_some(Duration::ZERO),
             ..self.options.clone()
         };
@@ -250,7 +251,8 @@ impl Conversion<'_> {
         Ok(())
     }
 
-    /// Moves the new files in, `format` last. What is missing in `new` was moved before an interruption.
+    /// Moves the converted store's files into the data directory, the file `format` last. A file that is missing from `new` was already
+    /// moved before an interruption.
     fn switch(&mut self) -> Result<(), BackupError> {
         let store = self.data.join("store");
         if self.new.join("store").exists() && store.exists() {
@@ -277,9 +279,10 @@ impl Conversion<'_> {
     }
 }
 
-/// If a backup was being taken, the server takes it again, and needs its directory in the current format for that.
+/// If the old store has an unfinished backup job, moves the old-format backups in the job's directory aside. The server repeats the
+/// job, and needs that directory in the current format.
 fn prepare_backup_job(old: &OldStore) {
-    // The old store had one job, under the key that is now that of node 0.
+    // The old store had only one maintenance job. Its database key is the one that the current format uses for the job of node 0.
     let stored = old.engine.get(&maintenance_job(message::id::NodeId::new(0)));
     let job = stored.ok().flatten().and_then(|job| record::decode(&job).ok());
     if let Some(MaintenanceJob {

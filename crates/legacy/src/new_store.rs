@@ -130,7 +130,8 @@ impl NewStore {
         Ok(())
     }
 
-    /// The store has no place for configurations any more, so they become files.
+    /// Writes the texts of an earlier configuration to files, because the new store keeps no configurations. The files are named after
+    /// `receipt`, the id of the configuration's audit log entry.
     fn save_configuration(&self, receipt: ReceiptId, texts: &[String]) -> Result<(), BackupError> {
         let folder = self.dir.join(CONFIGURATIONS);
         for (number, text) in (1..).zip(texts) {

@@ -160,7 +160,8 @@ fn journal_number(path: &Path) -> Option<u64> {
     path.file_name()?.to_str()?.strip_suffix(".jnl")?.parse().ok()
 }
 
-/// The newest command that was known to be durable. The file has two slots, of which one may be torn.
+/// Reads the sequence number of the newest command known to be durable from the file `mark`. The file has two slots for that number,
+/// because a crash may tear one of them.
 fn read_mark(data: &Path) -> Result<u64, BackupError> {
     let path = data.join("mark");
     let file = match fs::read(&path) {

@@ -46,7 +46,8 @@ pub(crate) fn convert(key: &Key, value: Bytes) -> Converted {
 
 /// The converted form of a record; `None` if the record stays as it is.
 fn converted(key: &Key, value: &[u8]) -> Option<Converted> {
-    // The new store gets its own sequence. Outcomes of commands served retries within the old process.
+    // Drop the metadata, because the new store gets its own sequence number. Drop the recorded results of commands too: they only
+    // served retries within the old process.
     if matches!(key.space, Keyspace::Meta | Keyspace::Once) {
         return Some(Converted::Dropped);
     }

@@ -226,8 +226,8 @@ impl ManageSieveServer {
         self.capabilities();
     }
 
-    /// Continues from this checkpoint after a crash of the caller. If it has crashed in a call or an answer, the same input is
-    /// received again: that command is refused. A SASL exchange fails.
+    /// Resumes the session from this saved copy after a crash of the caller. `is_interrupted` says that the crash happened while a
+    /// command was processed: that command is received again, and refused. A SASL exchange in progress fails.
     pub fn recover(mut self, is_interrupted: bool) -> Self {
         self.has_crashed = self.is_authenticating() || (is_interrupted && self.expected == Expected::Command);
         self
@@ -355,7 +355,8 @@ impl ManageSieveServer {
         self.send(&format!("{head} {}", string(text)));
     }
 
-    /// Replies with an error that a correct client may get, too.
+    /// Sends the error reply for a refused script command. It is not counted as a protocol error, because a correct client can get it
+    /// too.
     fn fail(&mut self, why: &ScriptRefusal) {
         let (head, text) = why.reply();
         self.reply(head, text);

@@ -16,7 +16,7 @@ use crate::{
     tag, text_of, zone,
 };
 
-// Numbers of named properties.
+// The numeric ids of the named MAPI properties of an appointment.
 pub(crate) const GLOBAL_ID: u16 = 0x0023;
 pub(crate) const SEQUENCE: u16 = 0x8201;
 pub(crate) const BUSY: u16 = 0x8205;
@@ -33,7 +33,7 @@ const ZONE_OF_SERIES: u16 = 0x8260;
 const REMINDER_MINUTES: u16 = 0x8501;
 const HAS_REMINDER: u16 = 0x8503;
 
-// Bits of STATE.
+// Bits of the MAPI property `STATE`, which holds the appointment's state flags.
 const IS_MEETING: i64 = 1;
 const IS_CANCELLED: i64 = 4;
 
@@ -170,7 +170,7 @@ impl<'i> Appointment<'i> {
         Zones::of(&self.result.calendar).at(instant, &self.like)
     }
 
-    /// A start or an end, which is a day if the appointment lasts whole days.
+    /// Converts the start or end of the appointment from Unix seconds to an iCalendar time, or to a date for an all-day appointment.
     pub(crate) fn time(&self, instant: i64) -> When {
         if !self.is_all_day() {
             return self.moment(instant);
@@ -279,7 +279,7 @@ impl<'i> Appointment<'i> {
         Ok(())
     }
 
-    /// Adds what can differ between instances.
+    /// Adds to a VEVENT the properties that can differ between the instances of a series, such as start, end, title and location.
     fn instance(&self, mut event: Component, [start, end]: [When; 2], own: &Exception) -> Component {
         event.push(Property::from_when("DTSTART", &start));
         event.push(Property::from_when("DTEND", &end));

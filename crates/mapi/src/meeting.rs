@@ -23,7 +23,7 @@ use crate::{
     tag,
 };
 
-// Numbers of named properties.
+// The numeric ids of the named MAPI properties of a meeting message.
 const ANSWERED_AT: u16 = 0x0001;
 const ID_WITH_INSTANCE: u16 = 0x0003;
 const IS_EXCEPTION: u16 = 0x000a;
@@ -135,7 +135,7 @@ pub fn convert(mut item: Item, envelope: &ImapEnvelope) -> io::Result<Component>
     finish(appointment.finish().calendar, method, proposed)
 }
 
-/// Gives the item of a message the values that the appointment has in the organizer's calendar.
+/// Adjusts the MAPI properties of a meeting message, so that they describe the appointment as it is in the organizer's calendar.
 fn prepare(item: &mut Item, envelope: &ImapEnvelope) -> io::Result<()> {
     for (named, plain) in [(START, tag::START_DATE), (END, tag::END_DATE)] {
         if item.named.seconds(named).is_none()
@@ -160,7 +160,8 @@ fn prepare(item: &mut Item, envelope: &ImapEnvelope) -> io::Result<()> {
     Ok(())
 }
 
-/// The subject without a prefix such as "Updated: ". The topic lacks the prefix, but may be that of an earlier version.
+/// The meeting's title: the subject without a prefix such as "Updated: ". The MAPI conversation topic lacks the prefix, but may be the
+/// title of an earlier version.
 fn title(item: &Item, envelope: &ImapEnvelope) -> String {
     let of_mail = envelope
         .subject
@@ -239,7 +240,8 @@ fn original_start([high, low, month, day]: [u8; 4], item: &Item) -> Option<DateT
     Some(day.to_datetime(Time::new(hour, minute, second, 0).ok()?))
 }
 
-/// The rule of a series. Only a request depends on it; in other messages it is only shown, without its exceptions.
+/// The recurrence pattern of a meeting. A request needs the exact pattern. In other messages the pattern is only displayed, so its
+/// exceptions are left out.
 fn series(item: &Item, appointment: &Appointment<'_>, method: Method) -> io::Result<Option<Pattern>> {
     if method != Method::Request {
         let pattern = appointment.pattern().unwrap_or_default();

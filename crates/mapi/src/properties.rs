@@ -175,7 +175,7 @@ impl Properties {
         }
     }
 
-    /// The node that an entry id ends with.
+    /// Reads a property that holds a MAPI entry id, and returns its last four bytes: the id of a node in an Outlook data file.
     pub fn node(&self, tag: u16) -> Option<u32> {
         self.bytes(tag)?.last_chunk().copied().map(u32::from_le_bytes)
     }

@@ -16,7 +16,7 @@ use crate::{
     properties::decode,
 };
 
-// Types of patterns.
+// The types of Outlook's recurrence patterns (the field `PatternType`).
 const DAY: u16 = 0;
 const WEEK: u16 = 1;
 const MONTH: u16 = 2;
@@ -131,7 +131,7 @@ impl<'b> Input<'b> {
             ));
         }
 
-        // The period counts minutes, weeks or months.
+        // Outlook gives the interval (`period`) in minutes for daily patterns, in weeks for weekly patterns, and otherwise in months.
         let (frequency, unit) = match kind {
             DAY => (Frequency::Daily, 24 * 60),
             WEEK => (Frequency::Weekly, 1),

@@ -34,7 +34,8 @@ pub fn decompress(compressed: &[u8]) -> Option<Vec<u8>> {
         _ => return None,
     }
 
-    // The dictionary is a ring over the last bytes of the output. It begins with zeros behind the preset.
+    // The decompression dictionary is a ring buffer of the latest output bytes. Its initial content, zeros and then the preset text, is
+    // put before the real output.
     let mut output = [[0; DICTIONARY_SIZE].as_slice(), PRESET].concat();
     let start = output.len();
     while output.len() - start < size {

@@ -34,7 +34,8 @@ pub fn with_ascii_domains(text: &str) -> String {
     converted
 }
 
-/// A message id or a URL in ASCII: other characters than those of a domain are percent-encoded. RFC 3987 §3.1
+/// Converts a message id or a URL to ASCII: a domain after `@` becomes A-labels (punycode), and all other non-ASCII characters are
+/// percent-encoded. RFC 3987 §3.1
 pub fn ascii_identifier(text: &str) -> String {
     let mut encoded = String::new();
     for byte in with_ascii_domains(text).bytes() {

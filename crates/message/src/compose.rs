@@ -73,7 +73,7 @@ pub fn display_name(name: &str) -> String {
     }
 }
 
-/// A parameter on a line of its own, with the semicolon before it. Values of up to 300 octets fit. RFC 2231 §4
+/// Formats a MIME parameter as `;` and `name=value` on a new header line. Values of up to 300 bytes fit into the line. RFC 2231 §4
 pub fn parameter(name: &str, value: &str) -> String {
     let is_plain = |it: u8| it.is_ascii_alphanumeric() || b"+-._".contains(&it);
     if value.bytes().all(|it| is_plain(it) || b" ()/,@".contains(&it)) {
@@ -105,7 +105,7 @@ pub fn text_part(header: &str, text: &str) -> Vec<u8> {
     part
 }
 
-/// A part whose body has this transfer encoding already.
+/// Builds a MIME part from its header fields and an already encoded body, and adds the Content-Transfer-Encoding `encoding`.
 pub fn encoded_part(header: &str, encoding: &str, body: &[u8]) -> Vec<u8> {
     [
         format!("{header}Content-Transfer-Encoding: {encoding}\r\n\r\n").as_bytes(),
@@ -114,8 +114,8 @@ pub fn encoded_part(header: &str, encoding: &str, body: &[u8]) -> Vec<u8> {
     .concat()
 }
 
-/// A multipart of parts with their headers. `media` may have parameters. The boundary is a hash of `salt` and the parts, so it
-/// cannot occur in them.
+/// Builds a multipart entity from complete MIME parts. Its media type `media` may have parameters. The boundary is a hash of `salt` and
+/// the parts, so it cannot occur in them.
 pub fn multipart(media: &str, salt: &str, parts: Vec<Vec<u8>>) -> Vec<u8> {
     let mut hash = digest::Context::new(&digest::SHA256);
     hash.update(salt.as_bytes());
@@ -150,7 +150,7 @@ pub struct BodyLayout {
 }
 
 impl BodyLayout {
-    /// The body with the fields about its content. One part needs no multipart around it.
+    /// Builds the MIME body, preceded by its Content-* header fields. A single part is not wrapped in a multipart.
     pub fn write(self, salt: &str) -> Vec<u8> {
         let join = |media, first: Option<Vec<u8>>, others: Vec<Vec<u8>>| {
             let mut parts = Vec::from_iter(first.into_iter().chain(others));
@@ -174,7 +174,7 @@ impl BodyLayout {
     }
 }
 
-/// A field whose value becomes printable ASCII.
+/// Formats a folded header field. The value is shortened and reduced to printable ASCII; non-ASCII characters become `?`.
 pub(crate) fn field(name: &str, value: &str) -> String {
     let mut field = FoldedField::begin(name);
     let value = printable(value).replace(|character: char| !character.is_ascii(), "?");

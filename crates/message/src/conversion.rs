@@ -152,7 +152,8 @@ impl EncodingConverter {
         Ok(self.encoded)
     }
 
-    /// Converts `self.line`, which is the rest of a line if `is_end`, else a piece of one.
+    /// Converts the buffered input in `self.line`, and appends the result to `out`. `is_end` says whether that input reaches the end of
+    /// its line.
     fn convert(&mut self, is_end: bool, out: &mut Vec<u8>) -> Result<(), ConversionFault> {
         let mut line = std::mem::take(&mut self.line);
         let is_whole = is_end && !self.is_continued;

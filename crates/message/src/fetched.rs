@@ -35,7 +35,8 @@ impl FetchedMark {
         field + "\r\n"
     }
 
-    /// Reads the mark of a fetched message. Must be given only the header fields that this server has added.
+    /// Parses the header field that marks a message as fetched from another provider. Must be given only the header fields that this
+    /// server has added.
     pub fn of_fields(fields: &[u8]) -> Option<Self> {
         if !fields.starts_with(FIELD.as_bytes()) {
             return None;

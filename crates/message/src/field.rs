@@ -9,8 +9,8 @@ const USUAL_FIELD: usize = 256;
 /// Columns of a tab when folding.
 const TAB_COLUMNS: usize = 8;
 
-/// Appends the next octets of a message to those before. Returns the length of the header section, without the empty line
-/// after it, once that has come.
+/// Appends the next chunk of a message to the buffer `header`. Once the empty line after the header section has arrived, returns the
+/// length of that section without the empty line.
 pub fn append_header(header: &mut Vec<u8>, chunk: &[u8]) -> Option<usize> {
     // The empty line may have begun in the previous chunk.
     let from = header.len().saturating_sub(3);

@@ -120,7 +120,8 @@ impl HeaderEnd {
         out
     }
 
-    /// Takes one step, and returns the text that is left; `None` if the step needs more text.
+    /// Advances the header repair's state machine by one step. Returns the unprocessed rest of `text`, or `None` if the step needs more
+    /// input.
     fn advance<'a>(&mut self, text: &'a [u8], is_end: bool, out: &mut Vec<u8>) -> Option<&'a [u8]> {
         match self.position {
             Position::Start => return self.begin(text, is_end, out),

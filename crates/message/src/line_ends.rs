@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use memchr::memchr2;
 
-/// CRs in a row that count as line ends: enough for an empty line.
+/// The most consecutive bare CRs that each count as a line end. Two are enough to make an empty line.
 const MAX_RETURNS: u8 = 2;
 
 /// A whole text with CRLF as its only line end. A last line without an end gets none.
@@ -20,8 +20,8 @@ pub fn normalize(text: &[u8]) -> Cow<'_, [u8]> {
     repaired
 }
 
-/// The length of a beginning of `text` that has only CRLF as line ends, and no dot after one. It ends inside a line, and may be
-/// shorter than it could be. Finding it takes a fraction of the time that it takes to visit each line.
+/// The length of a prefix of `text` that needs no repair: all its line ends are CRLF, and no dot follows a line end. The prefix ends
+/// inside a line, and need not be the longest possible. Finding it is much faster than visiting each line.
 pub fn regular_beginning(text: &[u8]) -> usize {
     const BLOCK: usize = 128;
 

@@ -61,7 +61,7 @@ pub fn is_list_address(address: &EmailAddress) -> bool {
     local.len() <= MAX_LIST_LOCAL_PART && words.all(|word| !word.is_empty() && word.chars().all(is_plain))
 }
 
-/// The number by which tokens and the store name a member: 56 bits of a digest of its address.
+/// The number that identifies a mailing list member in signed tokens and in the store: 56 bits of the SHA-256 of the member's address.
 pub fn member_number(address: &EmailAddress) -> u64 {
     first_56_bits(digest::digest(&digest::SHA256, address.lookup_key().as_bytes()).as_ref())
 }
@@ -133,7 +133,7 @@ impl<'h> PostHeader<'h> {
         Some(author)
     }
 
-    /// Whether the value of a field begins with a text. Name and text are in lower case.
+    /// Whether any header field called `name` has a value that starts with `beginning`. Both arguments must be in lower case.
     pub fn has(self, name: &'static str, beginning: &str) -> bool {
         let mut values = self.values(name).map(<[u8]>::to_ascii_lowercase);
         values.any(|value| value.trim_ascii().starts_with(beginning.as_bytes()))

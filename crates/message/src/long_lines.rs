@@ -47,7 +47,8 @@ impl LineBreaker {
             let room = (MAX_LINE + 2).saturating_sub(self.line.len()).max(1);
             let piece = chunk.get(..room).unwrap_or(chunk);
 
-            // Every line that ends within the piece is short enough, but for one of 999 bytes and a bare LF.
+            // Take everything up to the last LF in `piece` at once. These lines need no break; at worst, one has 999 bytes and a bare
+            // LF.
             let length = memrchr(b'\n', piece).map_or(piece.len(), |end| end + 1);
             let (piece, rest) = chunk.split_at(length);
             chunk = rest;

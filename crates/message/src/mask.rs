@@ -5,18 +5,19 @@
 
 use crate::{AddressError, DomainName, EmailAddress, LocalPart, delivery::DeliveredTo};
 
-/// The header field in which a delivery names the mask that a message came to.
+/// The header field in which a delivery names the masked address (an alias that hides the real address) to which the message was sent.
 pub const MASK_FIELD: &str = "X-Angarium-Mask";
 
-/// The header field in which a delivery tells a colleague who has written from a mask.
+/// The header field that tells a recipient in the same organisation which colleague has written from a masked address.
 pub const WRITER_FIELD: &str = "X-Angarium-Written-By";
 
-/// The characters of a mask's code: base32 without the letters that are easily confused.
+/// The characters of the random code in a masked address: base32 without the letters that are easily confused.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
 const RANDOM_CHARACTERS: usize = 8;
 const CHECK_CHARACTERS: usize = 4;
 
-/// A masked address. The prefix must be in lower case.
+/// Builds a masked address (an alias that hides the real address) from a prefix, a random code and a checksum. The prefix must be in
+/// lower case.
 pub fn address(
     prefix: &str,
     random: [u8; RANDOM_CHARACTERS],
@@ -26,19 +27,20 @@ pub fn address(
     EmailAddress::parse_utf8(&format!("{beginning}{}@{domain}", checksum(&beginning)))
 }
 
-/// Whether an address, which may have a tag, has the form of a mask.
+/// Whether an address, with or without a `+tag`, looks like a masked address: its local part ends with a dot and a code with a valid
+/// checksum.
 pub fn has_form(address: &EmailAddress) -> bool {
     without_tag(address.local().as_str()).is_some()
 }
 
-/// The mask that an address stands for, in lower case, if the address has that form. A tag may begin with any separator, because
-/// `smtp.tag_separators` can change, and the mail of a blocked mask must not reach a catch-all in any spelling.
+/// If `address` has the form of a masked address, returns it in lower case and without its subaddress tag. A tag may begin with any
+/// separator, because `smtp.tag_separators` can change, and mail to a blocked masked address must never reach a catch-all.
 pub fn untagged(address: &EmailAddress) -> Option<EmailAddress> {
     let local = LocalPart::from_content(&without_tag(address.local().as_str())?.to_ascii_lowercase()).ok()?;
     EmailAddress::new(local, address.domain().clone()).ok()
 }
 
-/// The beginning of a local part, up to the end of a code with the right checksum.
+/// Strips the subaddress tag from the local part of a masked address. `None` if the local part has no code with a valid checksum.
 fn without_tag(local: &str) -> Option<&str> {
     let local = local.split('+').next().unwrap_or_default();
     local.match_indices('.').find_map(|(dot, _)| {
@@ -54,7 +56,7 @@ fn without_tag(local: &str) -> Option<&str> {
     })
 }
 
-/// The mask that a delivered message came to.
+/// The masked address (an alias that hides the real address) to which a stored message was delivered, if any.
 pub fn of_header(header: &[u8]) -> Option<EmailAddress> {
     DeliveredTo::of_header(header)?.mask().cloned()
 }

@@ -124,7 +124,8 @@ impl SenderRewriter {
     }
 }
 
-/// What follows the tag, with the separator that the forwarder chose.
+/// Strips the prefix `tag` (SRS0 or SRS1) from a local part. The result begins with the separator that the forwarder chose: `=`, `+` or
+/// `-`.
 fn strip_tag<'a>(tag: &str, local: &'a str) -> Option<&'a str> {
     let (start, rest) = local.split_at_checked(tag.len())?;
     (start.eq_ignore_ascii_case(tag) && rest.starts_with(['=', '+', '-'])).then_some(rest)
@@ -135,7 +136,7 @@ fn split_mac(rest: &str) -> Option<(&str, &str)> {
     rest.get(1..)?.split_once('=')
 }
 
-/// The lowest 5 bits of each number as a digit.
+/// Encodes the lowest 5 bits of each number as one base32 digit.
 fn digits(numbers: &[u64]) -> String {
     let digits = numbers
         .iter()
@@ -147,7 +148,7 @@ fn day(at: Timestamp) -> u64 {
     at.as_secs() / SECONDS_OF_DAY
 }
 
-/// The address that was rewritten.
+/// Rebuilds the original address from the local part and the domain that an SRS address contains. An invalid address counts as forged.
 fn address_of(local: &str, domain: &str) -> Result<EmailAddress, RewriteError> {
     let address = LocalPart::from_content(local).and_then(|local| {
         let domain = Domain::parse_utf8(domain)?;

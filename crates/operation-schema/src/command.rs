@@ -23,7 +23,7 @@ pub struct Spec {
     pub role: Role,
     /// Whether the command runs on a running or a stopped server.
     pub server: Server,
-    /// Whether parts of the answer are printed immediately.
+    /// Whether the command streams its answer: each part is printed as soon as it arrives.
     pub follows: bool,
     /// Whether help and completion hide the command.
     pub is_hidden: bool,
@@ -78,7 +78,7 @@ impl Spec {
         }
     }
 
-    /// A command that changes something, and the one that undoes it.
+    /// Describes the command `name`, which makes a change that the command `undone_by` undoes.
     #[must_use]
     pub const fn change(name: &'static str, undone_by: &'static str) -> Self {
         Self {
@@ -359,7 +359,7 @@ fn generator() -> SchemaGenerator {
     settings.into_generator()
 }
 
-/// The first paragraph of a description, without its full stop.
+/// The help text from a JSON schema: the first paragraph of its `description`, without the final full stop.
 fn about(schema: &Value) -> String {
     let text = schema["description"].as_str().unwrap_or_default();
     let first = text.split("\n\n").next().unwrap_or_default().replace('\n', " ");

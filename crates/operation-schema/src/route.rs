@@ -112,13 +112,13 @@ impl Scopes {
     pub const MASKS_WRITE: &str = "masks:write";
     const MASKS_BIT: u64 = 1 << 63;
 
-    /// The set with [`Self::MASKS_WRITE`].
+    /// Returns this set with [`Self::MASKS_WRITE`] added, the scope for managing masked addresses.
     #[must_use]
     pub const fn with_masks(self) -> Self {
         Self(self.0 | Self::MASKS_BIT)
     }
 
-    /// Whether the set has [`Self::MASKS_WRITE`], or `mail:write`, which includes that.
+    /// Whether the set allows managing masked addresses: it has [`Self::MASKS_WRITE`], or `mail:write`, which includes that scope.
     #[must_use]
     pub const fn allows_masks(self) -> bool {
         self.0 & Self::MASKS_BIT != 0 || self.has(Scope::MailWrite)

@@ -75,7 +75,7 @@ fn list(items: &[Value], schema: &Value, style: Style) -> String {
     }
 }
 
-/// Prints values first, then tables, then the receipt of a change.
+/// Formats a JSON object as text: simple values first, then tables, then the receipt (the summary of a change for the audit log).
 fn object(fields: &Map<String, Value>, schema: &Value, style: Style, exit: Exit) -> String {
     let properties = &schema["properties"];
     let is_complex = |name: &str, value: &Value| {
@@ -136,8 +136,8 @@ fn object(fields: &Map<String, Value>, schema: &Value, style: Style, exit: Exit)
     text
 }
 
-/// Whether a field is left out of the text: an empty list, a missing receipt, or the cursor `next`, since the client prints how to
-/// get the next page.
+/// Whether a field is left out of the text: an empty list, a null `receipt` (the record of a change), or the cursor `next`, since the
+/// client prints how to get the next page.
 fn is_left_out(name: &str, value: &Value) -> bool {
     let is_empty = value.as_array().is_some_and(Vec::is_empty);
     is_empty || name == "next" || (name == "receipt" && value.is_null())

@@ -47,7 +47,8 @@ pub struct Receipt {
     pub dry_run: bool,
 }
 
-/// Describes the two members that `runtime` adds to the JSON of a receipt. A node of an older version sends neither.
+/// Adds `code` and `parameters` to the JSON schema of a receipt (the record of a change). The crate `runtime` adds these two members to
+/// the JSON; a node of an older version sends neither.
 fn describe_code(receipt: &mut Schema) {
     let Some(Value::Object(properties)) = receipt.get_mut("properties") else {
         return;

@@ -288,9 +288,9 @@ impl Pop3Server {
         self.expected = Expected::Command;
     }
 
-    /// Continues from this checkpoint after a crash of the caller. If it has crashed in a call or an answer, the same input is
-    /// received again: that command is refused. A SASL exchange fails. A long reply cannot be continued, so the connection is
-    /// closed.
+    /// Resumes the session from this saved copy after a crash of the caller. `is_interrupted` says that the crash happened while a
+    /// command was processed: that command is received again, and refused. A SASL exchange in progress fails. A long reply cannot be
+    /// continued, so the connection is closed.
     pub fn recover(mut self, is_interrupted: bool) -> Self {
         let expects_command = matches!(self.expected, Expected::Command) && !self.lines.is_skipping();
         self.has_crashed = self.is_authenticating() || (is_interrupted && expects_command);

@@ -57,7 +57,8 @@ pub(crate) fn is_plain_attribute(name: &str) -> bool {
     PLAIN_ATTRIBUTES.contains(&name)
 }
 
-/// The open elements that a start tag ends, and those beyond which it ends none. HTML §13.1.2.4
+/// For the start tag `name`, returns two lists: the open elements that the tag closes implicitly, and the enclosing elements at which
+/// the search for them stops. HTML §13.1.2.4
 pub(crate) fn ended_by(name: &str) -> (&'static [&'static str], &'static [&'static str]) {
     match name {
         "a" => (&["a"], &["table"]),

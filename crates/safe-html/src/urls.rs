@@ -28,7 +28,7 @@ pub(crate) fn link(value: &str) -> Option<String> {
 pub(crate) struct ImageHosts(pub(crate) Vec<String>);
 
 impl ImageHosts {
-    /// The address to write, if the image is allowed.
+    /// Returns the normalised URL of an image, or `None` if the image is not allowed. The host of a remote image is recorded.
     pub(crate) fn image(&mut self, value: &str) -> Option<String> {
         let url = normalized(value);
         if LOCAL_IMAGES.iter().any(|start| has_prefix(&url, start)) {

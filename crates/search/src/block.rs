@@ -38,7 +38,8 @@ const WORD_OCTETS: usize = 96;
 /// The most words of a search key that are looked up in the index.
 const MAX_KEY_WORDS: usize = 8;
 
-/// Check bits that identify a message: as many random bits of its id as a mailbox in memory has room for.
+/// The last three, random bytes of a message id, with which the index checks that an entry is for this message. The in-memory list of a
+/// mailbox has no room for more.
 pub const fn id_check(message: MessageId) -> [u8; 3] {
     let [.., a, b, c] = message.to_bytes();
     [a, b, c]
@@ -97,7 +98,8 @@ impl SlotSet {
             .for_each(|(bits, other)| *bits &= other);
     }
 
-    /// Writes the distance of each slot from the one before, then 0. The octet 255 adds 254 to the next distance.
+    /// Encodes the set as a posting list: one byte for each message's distance from the previous message in the block, then 0. The byte
+    /// 255 adds 254 to the next distance.
     fn write(&self, out: &mut Vec<u8>) {
         let mut previous = 0;
         for (first, mut bits) in (1..).step_by(64).zip(self.0) {
@@ -111,7 +113,7 @@ impl SlotSet {
         out.push(0);
     }
 
-    /// Inserts what [`write`](Self::write) has written.
+    /// Decodes a posting list that [`write`](Self::write) has encoded, and adds its messages to this set.
     fn insert_written(&mut self, written: &[u8]) {
         let mut position = 0;
         for &distance in written.iter().take_while(|octet| **octet != 0) {
@@ -173,12 +175,13 @@ pub struct Block {
 }
 
 impl Block {
-    /// Whether no message with this document id was added.
+    /// Whether this index block has no message with this document id yet.
     pub fn is_free(&self, document: Document) -> bool {
         matches!(self.contents.0.get(document.slot()), Some([EMPTY, ..]))
     }
 
-    /// Adds a message, unless its document id is taken. Without a text, each search opens it.
+    /// Indexes a message, unless the block already has its document id. If `text` is `None`, no words are indexed, and every search
+    /// must read the message itself.
     pub fn add(&mut self, document: Document, text: Option<&Text>) {
         if self.is_free(document) {
             let added = text.and_then(|text| self.add_words(document.slot(), text));
@@ -287,7 +290,7 @@ impl<'r> StoredBlock<'r> {
         Some(Contents(self.section(0)?.as_chunks().0.to_vec()))
     }
 
-    /// Rebuilds the block with only these messages, in a form to which further messages can be added.
+    /// Decodes the stored index block, keeping only the messages in `documents`. Further messages can be added to the result.
     pub fn retain(&self, documents: impl Iterator<Item = Document>) -> Option<Block> {
         let (contents, mut block, mut kept) = (self.contents()?, Block::default(), SlotSet::default());
         for document in documents.filter(|document| contents.has(*document)) {
@@ -321,7 +324,8 @@ impl<'r> StoredBlock<'r> {
         })
     }
 
-    /// The messages that may match a key, and whether all of them do.
+    /// The messages of this block that may contain the search string `key`, and whether that set is exact, so that no message needs to
+    /// be read.
     fn candidates(&self, key: &TextKey) -> Option<(SlotSet, bool)> {
         let columns = match &key.scope {
             Scope::Field(name) => column(name)..column(name) + 1,
@@ -334,7 +338,8 @@ impl<'r> StoredBlock<'r> {
         let words = key.folded.split(is_separator).enumerate();
         let mut candidates = SlotSet::ALL;
         for (position, word) in words.filter(|(_, word)| !word.is_empty()).take(MAX_KEY_WORDS) {
-            // Where the key has a separator, a word of the text begins or ends.
+            // Where the search string has a separator beside a word, the indexed word must begin or end there. In the word list, a
+            // space marks that boundary.
             let space = |is_there| if is_there { " " } else { "" };
             let pattern = [space(position > 0), word, space(position < last)].concat();
             let mut found = SlotSet::default();
@@ -399,7 +404,8 @@ fn length_of_lists(lists: &[u8], mut count: usize) -> Option<usize> {
     None
 }
 
-/// The result of looking up search keys in a block. The default knows nothing, like a missing block.
+/// The result of looking up search strings in one block of the index. The default value answers for no message, as if the block were
+/// missing.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct BlockMatches {
     /// Which messages the block has.
@@ -408,7 +414,8 @@ pub struct BlockMatches {
 }
 
 impl BlockMatches {
-    /// Whether a message matches the key at this position; `None` if it must be opened to tell.
+    /// Whether a message contains the search string with the index `key`. `None` if the search index cannot tell, so that the message
+    /// must be read.
     pub fn get(&self, document: Document, key: usize) -> Option<bool> {
         let (candidates, is_exact) = self.keys.get(key)?;
         let is_candidate = candidates.contains(document.slot());

@@ -106,7 +106,7 @@ fn is_boilerplate(cell: &str) -> bool {
     };
     let mut worded_links = link_texts(cell).filter(|text| find_address(text).is_none());
 
-    // A line can have several labels, as in "Our news | View in browser".
+    // A label is a text of a few words, not a sentence. One line can have several labels, as in "Our news | View in browser".
     let is_label =
         |text: &str| text.split_whitespace().filter(|word| has_words(word)).count() <= MAX_LABEL_WORDS;
     let is_sentence = !cell.split(['|', '·', '•']).all(is_label);

@@ -77,7 +77,8 @@ impl Charset {
         }
     }
 
-    /// The character set that a text really has, if its label names this one.
+    /// The character set in which to decode `bytes`, which are labelled as `self`. A byte order mark or clear signs of another encoding
+    /// override the label.
     fn corrected(self, bytes: &[u8]) -> Self {
         match (self, Encoding::for_bom(bytes)) {
             (Self::Utf32(_), _) => self,

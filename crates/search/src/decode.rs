@@ -115,7 +115,7 @@ pub fn parameter(parameters: &[Parameter], name: &str) -> Option<String> {
     }
 }
 
-/// A parameter whose name has the marks of RFC 2231: `name*`, `name*1` or `name*1*`.
+/// One section of a MIME parameter that is split or encoded as in RFC 2231. Its name is `name*`, `name*1` or `name*1*`.
 struct Piece<'p> {
     number: u32,
     is_encoded: bool,

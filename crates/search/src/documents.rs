@@ -42,7 +42,8 @@ pub(crate) fn is_document(part: &MimePart) -> bool {
         .any(|known| known.eq_ignore_ascii_case(extension))
 }
 
-/// The [folded](fold) text of parts, each with its encoded body, and the work that it took.
+/// Extracts the text of attached PDF and office files, [folded](fold) for comparison. Each part comes with its encoded body. Also
+/// returns the work done, in bytes inflated or interpreted.
 pub(crate) fn folded_text(parts: &[(&MimePart, &[u8])]) -> (String, usize) {
     let mut extractor = Extractor::default();
     for (part, encoded) in parts {

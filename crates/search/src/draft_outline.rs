@@ -16,12 +16,13 @@ const FIELD: &[u8] = b"x-draft-files";
 /// How the file name of the note ends in every language.
 const NOTE_ENDING: &str = ".angarium-draft.txt";
 
-/// Whether the header at the beginning of a message has the field of an outline.
+/// Whether a message's header has `X-Draft-Files`, which marks a draft that the web app has saved without its attachments.
 pub fn has_field(beginning: &[u8]) -> bool {
     named_fields(beginning).any(|(name, _)| name.eq_ignore_ascii_case(FIELD))
 }
 
-/// Whether the note of an outline is attached to a message. A note within an attached message does not count.
+/// Whether a message has the placeholder file that the web app attaches to a draft which it saves without its real attachments. Such a
+/// file within an attached message does not count.
 pub fn has_note(structure: &Structure) -> bool {
     let mut attached_message: Option<&MimePart> = None;
     for part in &structure.parts {

@@ -50,7 +50,8 @@ const MAX_REFERENCE: usize = 33;
 /// Elements that have no end tag.
 const VOID: [&str; 8] = ["area", "br", "col", "hr", "img", "input", "link", "meta"];
 
-/// The marks of [`for_preview`]. They are control characters, which the text of a document never yields.
+/// The markers that [`for_preview`] puts around the text of links and between table cells. They are control characters, which the text
+/// of a document never yields.
 pub(crate) const LINK_START: char = '\u{1}';
 pub(crate) const LINK_END: char = '\u{2}';
 pub(crate) const CELL: char = '\u{3}';
@@ -293,7 +294,7 @@ fn split_reference(markup: &str) -> (&str, &str) {
     markup.split_at(end + usize::from(markup.as_bytes().get(end) == Some(&b';')))
 }
 
-/// Takes what follows a `<`; returns what follows the tag.
+/// Parses an HTML tag or comment, and passes its tokens to `visit`. `tag` is the input after the `<`. Returns the input after the tag.
 fn read_tag<'a>(tag: &'a str, visit: &mut impl FnMut(Piece<'_>)) -> &'a str {
     if tag.starts_with("!--") {
         return tag.split_once("-->").map_or("", |(_, rest)| rest);
@@ -339,7 +340,7 @@ fn name(tag: &str) -> &str {
         .0
 }
 
-/// What follows the next `>` outside of a quoted value.
+/// Skips the rest of an HTML tag: returns the input after the next `>` that is not inside a quoted attribute value.
 fn after_attributes(tag: &str) -> &str {
     let (mut quote, mut previous) = (None, 0);
     for (at, octet) in tag.bytes().enumerate() {

@@ -161,7 +161,8 @@ pub fn first_words(beginning: &[u8], limit: usize) -> String {
     )
 }
 
-/// The first result for a text part that is not empty, after `sort` has put the parts in order.
+/// Calls `words_of` for the text parts of a message, in the order that `sort` gives them, and returns the first result that is not
+/// empty.
 fn of_first_text(
     beginning: &[u8],
     sort: fn(&mut Vec<MimePart>),

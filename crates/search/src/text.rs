@@ -61,7 +61,7 @@ impl TextKey {
         }
     }
 
-    /// A folded text in the form in which this key is searched.
+    /// Prepares an already case-folded text for comparison with this search string: removes its accents if the search ignores accents.
     pub(crate) fn searched<'t>(&self, folded: &'t str) -> Cow<'t, str> {
         if self.ignores_accents {
             without_accents(folded)
@@ -141,7 +141,8 @@ impl Text {
         Ok(text)
     }
 
-    /// Adds parts, of which each has two pieces: its header and its body. Returns the documents, which are read together.
+    /// Adds the searchable text of MIME parts. `pieces` has two entries for each part: its header and its body. Returns the attached
+    /// PDF and office files, whose text is extracted later in one go.
     fn add_parts<'p>(
         &mut self,
         parts: &'p [MimePart],
@@ -241,7 +242,7 @@ pub(crate) fn is_text(part: &MimePart) -> bool {
     part.kind == PartKind::Leaf && matches!(part.media.main(), "text" | "message")
 }
 
-/// Copies ranges out of a message.
+/// Copies the given byte ranges out of a message that is read in chunks, one buffer for each range.
 fn cut<C: AsRef<[u8]>, E>(
     chunks: impl Iterator<Item = Result<C, E>>,
     ranges: &[Range<usize>],

@@ -22,7 +22,8 @@ struct WordRun<'w> {
     base64: TransferDecoder,
 }
 
-/// The text of a header value. What stands outside of encoded words has no label.
+/// Decodes a header value with RFC 2047 encoded words. Text outside of encoded words is decoded as text without a declared character
+/// set.
 pub(crate) fn decode(value: &[u8]) -> String {
     let mut text = String::with_capacity(value.len());
     let mut run: Option<WordRun<'_>> = None;
@@ -107,7 +108,8 @@ impl<'w> WordRun<'w> {
 
     fn push(&mut self, word: &EncodedWord<'_>) {
         if word.is_base64 {
-            // Some programs leave out the padding, and others cut their base64 anywhere. Bits that are left over tell which.
+            // Some programs leave out the padding of each word, and others split one base64 text across words at any position. Keep the
+            // decoder's state only in the second case, which leftover bits or misfitting padding reveal.
             if !self.base64.is_within_byte() && !word.is_tail() {
                 self.base64 = TransferDecoder::Base64(0, 0);
             }

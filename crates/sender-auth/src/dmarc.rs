@@ -137,7 +137,8 @@ impl Author {
         })
     }
 
-    /// Whether a domain is close enough for its alignment to be looked up.
+    /// Whether `domain` could be aligned with the From domain for DMARC: it lies within the same organizational domain. Only then is a
+    /// DNS lookup worthwhile.
     pub(crate) fn may_align(&self, domain: &str) -> bool {
         is_within(
             domain,
@@ -242,7 +243,8 @@ async fn ambiguous(dns: &impl Dns, from: &[&[u8]]) -> Dmarc {
     dmarc
 }
 
-/// The first domains of ambiguous From fields. Those that IMAP and JMAP show come first, so that decoys cannot displace them.
+/// The first few domains that ambiguous From fields name. The domains that IMAP and JMAP show to users come first, so that a forger
+/// cannot push them out of the list with extra addresses.
 fn named_domains(from: &[&[u8]]) -> Vec<String> {
     let mut names = Vec::new();
     for value in from.first().into_iter().chain(from.last()) {

@@ -114,7 +114,8 @@ pub struct ReportMetadata<'a> {
 }
 
 impl ReportMetadata<'_> {
-    /// The document, from [`ReportEntry::policy`] and the numbers of messages by client and [`ReportEntry::results`].
+    /// Builds the XML of the aggregate report. `policy` is a [`ReportEntry::policy`]. `rows` has the number of messages for each pair
+    /// of client IP address and [`ReportEntry::results`].
     pub fn compose(&self, policy: &str, rows: &BTreeMap<(IpAddr, String), u64>) -> String {
         let names = leaves(&[
             ("org_name", self.submitter),

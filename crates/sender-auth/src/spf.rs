@@ -170,7 +170,7 @@ impl<D: Dns> Evaluation<'_, D> {
         })
     }
 
-    /// Counts a term that needs DNS, and returns its name.
+    /// Counts an SPF term against the limit of DNS lookups, and returns the domain name to look up, with its macros expanded.
     async fn target(&mut self, name: &MacroString<'_>, domain: &str) -> Step<String> {
         count(&mut self.terms, MAX_DNS_TERMS)?;
         Ok(shortened(&self.expand(name, domain).await))

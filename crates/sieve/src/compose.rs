@@ -32,7 +32,8 @@ fn encoded(text: &str) -> String {
     encoded_words(text)
 }
 
-/// The fields that all composed messages have. `written` is the author as the script has it, perhaps with a name.
+/// The header fields with which every message that a script generates begins. `written` is the author as the script gives it, perhaps
+/// with a display name.
 pub(crate) fn beginning(
     delivery: &Delivery<'_>,
     (from, written): (&EmailAddress, &str),

@@ -41,13 +41,15 @@ pub trait AccountAccess {
     fn has_mailbox(&mut self, name: &MailboxName) -> bool;
     /// The mailboxes with a special use.
     fn special_mailboxes(&mut self) -> Vec<(SpecialUse, MailboxName)>;
-    /// Whether an earlier plan had this [`Remembered::digest`], and it has not expired.
+    /// Whether an earlier delivery has recorded this [`Remembered::digest`] (of a vacation reply or a `duplicate` id), and the record
+    /// has not expired.
     fn remembers(&mut self, digest: &str) -> bool;
     /// The message with its header, or as much of its beginning as is searched.
     fn message(&mut self) -> Vec<u8>;
     /// Whether the account may be the author of mail from this address.
     fn owns(&self, address: &EmailAddress) -> bool;
-    /// What hides the account's addresses in the texts of replies, if the message came to a masked address.
+    /// If the message came to a masked address (an alias that hides the real address): the rewriter that removes the account's real
+    /// addresses from the texts of replies.
     fn masking(&self) -> Option<&search::masking::Masking> {
         None
     }
@@ -144,19 +146,20 @@ pub struct Plan {
     pub is_rejected: bool,
     /// Whether a script has failed.
     pub has_failed: bool,
-    /// What was done, and what was not and why, in words.
+    /// Log lines for people: which actions were carried out, and which were skipped and why.
     pub notes: Vec<String>,
 }
 
 impl Plan {
-    /// Removes the note which says that a redirect to this address was sent, for a caller that does not send it.
+    /// Removes from `notes` the log line which says that the message was redirected to `to`. For a caller that does not send this
+    /// redirect after all.
     pub fn remove_redirect_note(&mut self, to: &EmailAddress) {
         let sent = sent_note(&redirect_name(to));
         self.notes.retain(|note| *note != sent);
     }
 }
 
-/// What the notes of a plan call a redirect.
+/// The words for a redirect to `to` in the log lines of a Sieve run.
 pub(crate) fn redirect_name(to: &EmailAddress) -> String {
     format!("redirect to <{to}>")
 }
@@ -213,6 +216,6 @@ pub struct Remembered {
     pub digest: String,
     /// When this record expires.
     pub expires: Timestamp,
-    /// Whether the plan depends on this record not existing yet.
+    /// Whether the actions of this run are valid only if the record does not exist yet, as for the first vacation reply to a sender.
     pub is_new: bool,
 }

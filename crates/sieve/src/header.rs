@@ -214,7 +214,7 @@ impl<'d> Header<'d> {
         self.has_word("Auto-Submitted", |word| word != "no")
     }
 
-    /// All fields but the private ones.
+    /// The raw bytes of the header, without the fields that were added only for this account.
     pub(crate) fn octets(&self) -> Vec<u8> {
         let fields = self.0.iter().filter(|field| !field.is_private);
         Vec::from_iter(fields.map(|field| &*field.raw)).concat()

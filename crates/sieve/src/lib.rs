@@ -111,7 +111,7 @@ impl Error {
     }
 }
 
-/// A result whose error has no line yet.
+/// A result whose error is a message that does not have the script's line number yet.
 type Checked<T = ()> = Result<T, String>;
 
 /// A text as a quoted string, for a script that requires neither `variables` nor `encoded-character`.

@@ -38,7 +38,7 @@ pub(crate) struct Need {
     pub(crate) why: String,
 }
 
-/// Tagged and positional arguments, by their names in the table.
+/// The tagged and positional arguments of a Sieve command or test, each under its name from the command's signature.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Arguments(pub(crate) Vec<Argument>);
 

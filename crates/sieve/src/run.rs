@@ -31,8 +31,8 @@ const NODE_STEPS: usize = 100;
 /// The steps that are charged for each lookup in the account, which may read from a disk.
 const LOOKUP_STEPS: usize = 20_000;
 
-/// Runs named scripts one after the other, with one implicit keep; `stop` ends all of them. If one fails, the plan is that of no
-/// scripts, with a note.
+/// Runs named scripts one after the other, with one implicit keep; `stop` ends all of them. If a script fails, the actions of all
+/// scripts are dropped: the message is just kept, and the result's `notes` describe the error.
 pub fn run(
     scripts: &[(String, Arc<Script>)],
     delivery: &Delivery<'_>,
@@ -141,7 +141,8 @@ impl<'r> Run<'r> {
         }
     }
 
-    /// Runs the stages of scripts in order. If a script fails, returns the number of its stage and a note.
+    /// Runs the stages (groups of scripts, such as the server's and the account's) in order. If a script fails, returns the index of
+    /// its stage and the error message.
     fn stages(&mut self, stages: &[&[(String, Arc<Script>)]]) -> Result<(), (usize, String)> {
         for (stage, scripts) in stages.iter().enumerate() {
             if scripts.is_empty() {

@@ -158,7 +158,7 @@ pub(crate) fn with_crlf(text: &str) -> String {
     text.replace("\r\n", "\n").replace(['\r', '\n'], "\r\n")
 }
 
-/// The beginning of a text, with spaces for control characters.
+/// Truncates a text to at most `octets` bytes, and replaces line breaks and other control characters with spaces.
 pub(crate) fn one_line(text: &str, octets: usize) -> String {
     let (beginning, _) = text.split_at(text.floor_char_boundary(octets));
     beginning.replace("\r\n", " ").replace(char::is_control, " ")

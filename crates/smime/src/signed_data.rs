@@ -63,7 +63,8 @@ fn typed_content<'a>(wanted: &Oid<'_>, info: &'a [u8]) -> Option<&'a [u8]> {
     enter(FIELD_0, rest).filter(|_| kind == *wanted)
 }
 
-/// What follows the header of a value with this tag, up to its length if that is known and there.
+/// The content of a BER value, if the value has this tag. If the length is indefinite or the input is cut off, returns all bytes after
+/// the value's header.
 fn enter(tag: u8, value: &[u8]) -> Option<&[u8]> {
     if value.first() != Some(&tag) {
         return None;

@@ -142,7 +142,8 @@ fn chi_square_tail(k: u32, x: f64) -> f64 {
     sum.min(1.0)
 }
 
-/// The value of each token of a message in the regression.
+/// The feature value that each token of a message gets in the logistic regression: 1 divided by the square root of the number of
+/// tokens.
 pub(crate) fn scale(tokens: &Tokens) -> f64 {
     (tokens.scored().len().max(1) as f64).sqrt().recip()
 }

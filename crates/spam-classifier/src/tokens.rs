@@ -56,7 +56,7 @@ impl Tokens {
         self.0.first() == Some(&NEWSLETTER)
     }
 
-    /// The hashes that are scored.
+    /// The token hashes that count for the spam score: all except the marker for newsletters.
     pub(crate) fn scored(&self) -> &[u32] {
         self.0.strip_prefix(&[NEWSLETTER]).unwrap_or(&self.0)
     }
@@ -177,7 +177,7 @@ impl Sample {
         self.sender
     }
 
-    /// The first token with this hash, in words.
+    /// Describes, for people, the first token of the message that has this hash.
     pub(crate) fn describe(&self, hash: u32) -> Option<String> {
         let (_, kind, place) = self.found.iter().find(|(other, ..)| *other == hash)?;
         Some(kind.describe(self.texts.get(place.clone())?))
@@ -334,7 +334,7 @@ fn name_and_address(field: &str) -> (&str, &str) {
     }
 }
 
-/// A number as the range between two powers of two.
+/// Formats `number` as its range between two powers of two, after the label `what`: 5 becomes "4 to 7".
 fn magnitude(number: usize, what: &str) -> String {
     match number.checked_ilog2() {
         None | Some(0) => format!("{what}: {number}"),

@@ -38,7 +38,8 @@ pub struct Arrival {
 }
 
 impl Arrival {
-    /// Whether a domain is aligned with a proven one, as in DMARC, but without the need for a policy.
+    /// Whether SPF or DKIM has passed for a domain with the same registered domain as `domain`. This is like DMARC alignment, but needs
+    /// no DMARC policy.
     pub(crate) fn proves(&self, domain: &str) -> bool {
         self.proven_domains
             .iter()
@@ -46,7 +47,7 @@ impl Arrival {
             .any(|proven| is_same_site(proven, domain))
     }
 
-    /// Whether a domain was checked, and nothing speaks for it.
+    /// Whether SPF and DKIM were checked, and neither has passed for a domain aligned with `domain`.
     pub(crate) fn lacks_proof_of(&self, domain: &str) -> bool {
         self.proven_domains.is_some() && !self.proves(domain)
     }
@@ -85,7 +86,8 @@ pub(crate) fn examine(letter: &Letter, arrival: &Arrival, report: &mut Report) {
         Signal::BadGreeting,
     );
 
-    // Forwarding breaks SPF, and lists break signatures.
+    // Skip these signals for a proven author and for discussion lists, because forwarding breaks SPF, and mailing lists break DKIM
+    // signatures.
     if is_unproven && !letter.is_discussion() {
         let domain = letter.author_domain();
         report.add_if(

@@ -37,7 +37,7 @@ pub fn label(host: &str) -> &str {
     site(host).split('.').next().unwrap_or_default()
 }
 
-/// Whether two names in lower case have one owner.
+/// Whether two host names in lower case have the same registered domain, such as `example.co.uk`.
 #[must_use]
 pub fn is_same_site(one: &str, other: &str) -> bool {
     let ascii = |name: &str| idna::domain_to_ascii(name).unwrap_or_default();

@@ -195,7 +195,7 @@ fn examine_subject(letter: &Letter, arrival: &Arrival, report: &mut Report) {
         let (local, domain) = to.rsplit_once('@').unwrap_or_default();
         let poses_as_own = letter.author.name.to_lowercase().contains(domain)
             && !is_same_site(domain, letter.author_domain());
-        // A plain word is often a first name.
+        // A local part counts only if it is long and has punctuation, because a plain word is often just the recipient's first name.
         poses_as_own
             || lower.contains(to.as_str())
             || local.len() > 5 && local.contains(['.', '-', '_']) && subject.starts_with(local)

@@ -31,7 +31,7 @@ pub use self::{
 };
 
 impl Letter {
-    /// The signals that the message and its arrival show.
+    /// Examines the message and how it has arrived, and returns the spam signals that were found.
     #[must_use]
     pub fn report(&self, arrival: &Arrival) -> Report {
         let mut report = Report {

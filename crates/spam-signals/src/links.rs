@@ -89,7 +89,7 @@ impl Letter {
 }
 
 pub(crate) fn examine(letter: &Letter, arrival: &Arrival, report: &mut Report) {
-    // A reply may quote any link, and newsletters count clicks through other sites.
+    // Skip replies, which may quote any link. Newsletters get an exception below, because they count clicks through other sites.
     if letter.is_reply() {
         return;
     }

@@ -21,7 +21,8 @@ pub struct Points(u32);
 impl Points {
     /// A message with at least this many points is junk.
     pub const JUNK: Self = Self(50);
-    /// A model that has seen few newsletters files a message in Junk only if it has at least this many points.
+    /// The spam classifier, while it has learned few good newsletters, may file a message in Junk only if the built-in signals give it
+    /// at least this many points.
     pub const SUSPICIOUS: Self = Self(30);
     /// The most points that the signals about the client and about the message's form give together.
     const FORMAL: Self = Self(45);
@@ -186,7 +187,8 @@ impl Report {
         field + "\r\n"
     }
 
-    /// Reads the field among those that this server has put before a message. `None` if the message was not examined.
+    /// Parses the spam signal report from the header fields that this server has put before a message. `None` if the message was not
+    /// examined.
     #[must_use]
     pub fn of_fields(fields: &[u8]) -> Option<Self> {
         let field = split_header(fields).find_map(|field| field.strip_prefix(FIELD.as_bytes()))?;

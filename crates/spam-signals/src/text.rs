@@ -32,7 +32,7 @@ pub(crate) fn examine(letter: &Letter, report: &mut Report) {
     report.add_if(found.len() >= MANY_PHRASES, Signal::ManyPhrases);
     report.signals.extend(found);
 
-    // Newsletters report on sums, and name whom to write to.
+    // Skip these signals for newsletters, which often report on large sums of money, and give contact addresses.
     if !letter.is_newsletter() {
         report.add_if(has_millions(&words), Signal::Millions);
         report.add_if(

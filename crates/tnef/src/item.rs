@@ -137,7 +137,7 @@ impl<'a> Message<'a> {
         Some(())
     }
 
-    /// Adds an attribute that stands for a property, unless the message has that property itself. MS-OXTNEF
+    /// Converts a TNEF attribute to the equivalent MAPI property, unless the message already has that property. MS-OXTNEF
     fn add_attribute(&mut self, id: u16, mut value: Reader<'a>) -> Option<()> {
         let bytes = Value::Bytes(value.rest().to_vec());
         match id {
@@ -152,7 +152,7 @@ impl<'a> Message<'a> {
             RESPONSE_REQUESTED => {
                 self.add_missing(tag::RESPONSE_REQUESTED, Value::Number(value.u16()?.into()))
             }
-            // The owner is the organizer, who is not the author of a response.
+            // Ignore the attribute OWNER in a meeting response: it names the organizer, who is not the author of the response.
             OWNER if self.item.is_a("ipm.schedule.meeting.resp") => {}
             OWNER | SENT_FOR => {
                 let name = short_counted(&mut value)?;

@@ -20,7 +20,7 @@ pub struct ItemContext {
     pub options: SyncOptions,
     /// The elements that the client has listed in `Supported`, as the bit set that [`supported`] returns.
     pub supported: u64,
-    /// The addresses of the collection's owner in lower case, beginning with the account's own.
+    /// The email addresses of the user who owns the synchronised folder, in lower case. The account's own address comes first.
     pub addresses: Vec<String>,
     /// The zone of dates and of times without a zone.
     pub zone: TimeZone,
@@ -123,7 +123,7 @@ impl<'a> ItemEdit<'a> {
         }
     }
 
-    /// The new text, if it has changed.
+    /// The new text of the element with this tag, if the client has changed that element.
     pub(super) fn changed(&self, tag: Tag) -> Option<&str> {
         self.is_changed(tag).then(|| self.text(tag))
     }

@@ -30,8 +30,8 @@ fn has_new_times(edit: &ItemEdit) -> bool {
         || edit.changed_number(cal::AllDayEvent, 0).is_some()
 }
 
-/// A time in the client's zone, if the event moves to that zone. Clients send their own zone with any change, so the zone counts only
-/// together with new times or a new series.
+/// If the client's edit moves the event to another time zone, returns a time in the new zone, as a template for the event's times.
+/// Clients send their own zone with every change, so the zone counts only together with new times or a new recurrence.
 pub(super) fn new_zone(
     object: &mut Component,
     entry: &Component,
@@ -71,7 +71,8 @@ pub(super) fn new_zone(
     Ok(Some(When::Zoned(start, id)))
 }
 
-/// Changes what both a series and an instance have. `form` is a time in the entry's new zone.
+/// Applies a client's edit to the properties that both a whole series and a single instance have. If the time zone changes, `form` is a
+/// time in the new zone.
 pub(super) fn change_entry(
     entry: &mut Component,
     edit: &ItemEdit,
@@ -140,7 +141,7 @@ fn change_times(
     if end < start {
         return Err(ItemError::Invalid(cal::EndTime));
     }
-    // Start and end each keep their own zone: those of a flight differ.
+    // Start and end each keep their own time zone: a flight, for example, starts in one zone and ends in another.
     let like = |name| match edit.text(cal::AllDayEvent) {
         "1" => When::Date(jiff::civil::Date::ZERO),
         _ => {

@@ -82,7 +82,7 @@ pub fn instance_id(object: &Component, id: &str, context: &ItemContext) -> Resul
     Ok(Zones::of(object).instant(&id))
 }
 
-/// A time in the form that the RECURRENCE-IDs of an object have.
+/// A sample time that shows how the object's RECURRENCE-IDs are written: as a date, in UTC, floating or in a time zone.
 fn id_form(object: &Component) -> Option<When> {
     object
         .main()
@@ -143,7 +143,8 @@ impl<'a> InstanceEditor<'a> {
         }
     }
 
-    /// An instance as an entry of its own.
+    /// Returns the instance with the RECURRENCE-ID `id` as a separate VEVENT: a copy of the stored override at the index `place`, or
+    /// else a VEVENT generated from the series.
     fn entry(&mut self, id: &When, place: Option<usize>) -> Result<Component, ItemError> {
         let (series, octets) = &self.series;
         let stored = place.and_then(|place| self.object.components.get(place));

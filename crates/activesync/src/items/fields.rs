@@ -171,7 +171,7 @@ pub(super) fn set_alarm(entry: &mut Component, place: Option<usize>, trigger: Op
     }
 }
 
-/// Records the time of a change, if there was one.
+/// If `entry` differs from `before`, sets its LAST-MODIFIED to the current time, and its DTSTAMP too unless somebody else organizes it.
 pub(super) fn stamp(entry: &mut Component, before: &Component, context: &ItemContext) {
     if entry == before {
         return;

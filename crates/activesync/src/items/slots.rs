@@ -101,7 +101,7 @@ fn layout(name: &str) -> Option<(usize, usize)> {
     }
 }
 
-/// The texts of a slot's elements.
+/// Splits a vCard property into `count` texts, one for each ActiveSync element that shows a part of the property.
 fn read(line: &Property, count: usize) -> Vec<String> {
     let mut values = match layout(line.name()) {
         Some((_, first)) => line.fields().into_iter().skip(first).collect(),
@@ -229,7 +229,7 @@ fn change_lines(card: &mut Component, name: &str, slots: &[ContactSlot], edit: &
             false
         });
     }
-    // The client has not seen a line of which no part is shown, such as an address that is only a post office box.
+    // Do not remove a vCard line that the client was never shown, such as an address that is only a post office box.
     unused.retain(|(slot, _, place)| {
         let shown = card.properties.get(*place).zip(slots.get(*slot));
         shown.is_some_and(|(line, (_, tags))| read(line, tags.len()).iter().any(|it| !it.trim().is_empty()))
@@ -247,7 +247,8 @@ fn change_lines(card: &mut Component, name: &str, slots: &[ContactSlot], edit: &
         !(line.name().starts_with("X-AB") && removed.iter().any(|gone| is_label_of(line, gone)))
     });
     for (_, types, values) in wanted {
-        // Skip a value that the card already has: the client may have added it in a later slot than the one in which it is shown.
+        // Skip a value that the vCard already has: the client may have added it in one ActiveSync field (slot), while the server shows
+        // it in an earlier field.
         let is_it = |line: &Property| {
             read(line, values.len()) == values && types.iter().all(|kind| line.has_param("TYPE", kind))
         };

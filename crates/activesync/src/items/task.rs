@@ -176,7 +176,8 @@ fn change_dates(
         *when = Some(
             match (when.take().filter(|old| !old.is_date()), time.time() == Time::MIN) {
                 (None, true) => When::Date(time.date()),
-                // Most clients know only the day, so the time of day remains.
+                // The client has sent midnight. Most clients know only the day of a task, so change the day and keep the stored time of
+                // day.
                 (Some(old), true) => {
                     let days = civil(&old, zones, context).date().duration_until(time.date());
                     old.with_civil(old.civil().saturating_add(days))

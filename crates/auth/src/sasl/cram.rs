@@ -5,7 +5,7 @@ use md5::Md5;
 
 use crate::secret::Secret;
 
-/// The response to a challenge.
+/// Computes the CRAM-MD5 response to a server's challenge: the user name, and the HMAC-MD5 of the challenge in hexadecimal.
 pub fn cram_md5(name: &str, password: &Secret, challenge: &str) -> Option<Secret> {
     let mut mac = Hmac::<Md5>::new_from_slice(password.expose()).ok()?;
     mac.update(challenge.as_bytes());

@@ -23,8 +23,8 @@ pub struct Decoys {
 }
 
 impl Decoys {
-    /// `counts` are the iterations of the accounts, and how many accounts have them; without accounts, decoys have `usual`
-    /// iterations.
+    /// Creates the generator of fake SCRAM verifiers. `counts` pairs each iteration count with the number of real accounts that use it.
+    /// If there are no accounts, fake verifiers have `usual` iterations.
     pub fn new(
         key: [u8; DECOY_KEY_LENGTH],
         counts: impl IntoIterator<Item = (u32, u64)>,
@@ -70,7 +70,7 @@ impl Decoys {
         let draw = hmac(&*self.key, format!("iterations:{name}").as_bytes());
         let draw = u64::from_be_bytes(draw.first_chunk().copied().unwrap_or_default());
         let all = self.cumulated.last().map_or(1, |(_, sum)| *sum);
-        // The high half of the product is a number below `all`, evenly distributed.
+        // Scale the 64-bit hash `draw` to an evenly distributed number below `all`: multiply both, and keep the high 64 bits.
         let at = u64::try_from((u128::from(draw) * u128::from(all)) >> 64).unwrap_or_default();
         self.cumulated
             .iter()

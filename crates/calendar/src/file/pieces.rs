@@ -73,7 +73,8 @@ impl Piece {
         }
     }
 
-    /// Whether two pieces with the same UID are one item at different times, and not two items of a careless program.
+    /// Whether two components with the same UID are versions of one item, and not two different items to which a careless program gave
+    /// one UID.
     fn is_version_of(&self, other: &Self) -> bool {
         let has_title = self.title == other.title;
         let has_start = self.start == other.start;
@@ -104,7 +105,7 @@ pub(super) struct Contents {
     /// X-WR-TIMEZONE, by [`Piece::calendar`].
     pub(super) file_zones: HashMap<usize, String>,
     pub(super) notes: Vec<String>,
-    /// The first lines of items that have lost their BEGIN.
+    /// The first line of each item whose BEGIN line is missing from the file.
     pub(super) orphans: Vec<String>,
     /// Whether the file has a VCALENDAR or a piece at all.
     pub(super) is_recognised: bool,
@@ -232,7 +233,7 @@ struct Scanner {
     contents: Contents,
     open: Option<OpenPiece>,
     calendars: usize,
-    /// Whether the lines up to the next END are accounted for, although they belong to no piece.
+    /// Whether the scanner is skipping lines up to the next END. These lines belong to no item, and need no further warning.
     is_skipping: bool,
 }
 

@@ -15,7 +15,8 @@ use crate::{
 const MAX_SERIES: usize = 32;
 
 impl ItemFile<'_> {
-    /// Moves overrides from the first group of a UID, where the scan has put them all, to the group that has their instance.
+    /// Where several recurring events in a file share one UID, moves each override (a component with RECURRENCE-ID) to the event whose
+    /// recurrence has that instance. The scan of the file has put all overrides with the first of these events.
     pub(super) fn distribute_overrides(&self, groups: &mut [Group]) {
         for first in 0..groups.len() {
             let moves = self.find_other_owners(groups, first);
@@ -32,7 +33,9 @@ impl ItemFile<'_> {
         }
     }
 
-    /// For each piece of the group at the index `first`: the index of the group to which it belongs, if that is another one.
+    /// Finds the overrides (components with RECURRENCE-ID) in `groups[first]` that belong to another recurring event with the same UID.
+    /// A group holds the components of one event. Returns one value for each component: the index of the group to move it to, or `None`
+    /// if it stays.
     fn find_other_owners(&self, groups: &[Group], first: usize) -> Vec<Option<usize>> {
         let Some(group) = groups.get(first) else {
             return Vec::new();
@@ -70,7 +73,8 @@ impl ItemFile<'_> {
         group.pieces.iter().map(find_owner).collect()
     }
 
-    /// A piece as an object of its own. Its repairs and errors are reported when its item is read.
+    /// Parses one component of the file as a VCALENDAR of its own. Repairs and errors are not reported here, but later, when the whole
+    /// item is read.
     fn read_alone(&self, piece: &Piece) -> Option<Component> {
         let mut reader = LenientReader::new(self.text.code_page, MAX_READ_PARTS);
         self.calendar(std::slice::from_ref(piece), piece, &mut reader)

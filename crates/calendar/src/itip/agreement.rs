@@ -12,7 +12,8 @@ pub fn author(message: &Component) -> Option<&Property> {
     }
 }
 
-/// Whether the stored event has the times and texts, the cancellation or the answer of a message, however it got them.
+/// Whether the stored event already reflects a scheduling message (its times and texts, its cancellation, or its reply), no matter
+/// whether the server or a client has applied it.
 pub fn is_entered(stored: &Component, message: &Component) -> bool {
     let old = ComparedEvent::of(Some(stored));
     let new = ComparedEvent::in_series(Some(message), Some(stored));

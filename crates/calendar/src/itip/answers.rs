@@ -28,8 +28,8 @@ pub struct EarlyAnswer {
     pub is_new: bool,
 }
 
-/// Applies the answer and the alarms in `given`, which a client has made from a mail or an older copy, to the stored copy. `None` if
-/// `given` has no answer, or one for a time that the event no longer has.
+/// Copies the attendee's answer and alarms from `given` into the stored event. A client has made `given` from an invitation mail or
+/// from an older copy of the event. `None` if `given` has no answer, or answers for a time that the event no longer has.
 ///
 /// # Errors
 /// Fails if the result is too large.
@@ -162,8 +162,8 @@ pub fn share_answers(of_organizer: &Component, copy: &mut Component, user: Calen
     Ok(has_news)
 }
 
-/// An answer to the series also holds for overrides that exist only because somebody else has answered that instance.
-/// `explicit` are the instances that were answered together with the series.
+/// Copies an attendee's answer for the whole series into the overrides that exist only because somebody else has answered that
+/// instance. `explicit` lists the instances that were answered together with the series.
 pub(super) fn inherit_answer(
     old: &ComparedEvent<'_>,
     new: &mut Component,

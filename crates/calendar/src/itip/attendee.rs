@@ -90,8 +90,8 @@ fn restore_versions(old: &ComparedEvent<'_>, new: &mut Component) {
     }
 }
 
-/// Refuses what only the organizer may change, unless SEQUENCE is higher: then the client has applied an update that came by
-/// mail, and the result is `true`.
+/// Refuses an attendee's changes to parts of the event that only the organizer may change. A higher SEQUENCE is the exception: then the
+/// client has applied an update that came by mail, and the result is `true`.
 fn check(
     old: &ComparedEvent<'_>,
     new: &ComparedEvent<'_>,
@@ -229,7 +229,7 @@ pub(super) fn add_delegate(entry: &mut Component, delegator: &str, delegate: &st
     entry.push(attendee.with_param("RSVP", "TRUE"));
 }
 
-/// Removes the mark by which a client says that it mails the replies itself.
+/// Removes `SCHEDULE-AGENT=CLIENT` from ORGANIZER, so that the server mails the attendee's replies instead of the client.
 pub fn reply_through_server(calendar: &mut Component) {
     for organizer in calendar
         .entries_mut()
@@ -241,7 +241,8 @@ pub fn reply_through_server(calendar: &mut Component) {
     }
 }
 
-/// Makes the owner an attendee of an invitation that came through a list, or was forwarded.
+/// Adds `address` as an ATTENDEE to an invitation that does not list the calendar's owner, because it came through a mailing list or
+/// was forwarded.
 pub fn join(message: &mut Component, address: &str, user: CalendarUser<'_>) {
     if !message
         .entries()
@@ -255,7 +256,8 @@ pub fn join(message: &mut Component, address: &str, user: CalendarUser<'_>) {
     }
 }
 
-/// Sets the owner's answer for one instance, or for all; `choose` gets the instant of each RECURRENCE-ID.
+/// Sets the calendar owner's participation status (PARTSTAT) for one instance, or for all if `instance` is `None`. `choose` returns the
+/// status, given the Unix time of an entry's RECURRENCE-ID.
 ///
 /// # Errors
 /// Fails if the owner is not invited to the event or instance.

@@ -34,7 +34,8 @@ pub(super) struct ComparedEntry<'a> {
     length: i64,
     octets: usize,
     is_cancelled: bool,
-    /// The owner's address. It is looked up once, because the master stands for many instances.
+    /// The address under which the calendar's owner attends this entry. It is cached, because the master entry is consulted for many
+    /// instances.
     own: OnceCell<Option<String>>,
 }
 
@@ -73,7 +74,7 @@ impl<'a> ComparedEntry<'a> {
         }
     }
 
-    /// Whether attendees would see no difference, apart from times and attendees.
+    /// Whether both entries have the same texts and details that attendees see. Times and the list of attendees are not compared.
     pub(super) fn reads_as(&self, other: &Self) -> bool {
         self.text == other.text && self.details == other.details
     }
@@ -113,7 +114,7 @@ impl<'a> ComparedEvent<'a> {
         Self::in_series(calendar, None)
     }
 
-    /// Indexes the entries of a message, whose instances may belong to the series in the stored object.
+    /// Indexes the entries of a scheduling message by instance. Their RECURRENCE-IDs may refer to the series in the `stored` object.
     pub(super) fn in_series(calendar: Option<&'a Component>, stored: Option<&Component>) -> Self {
         let keys = InstanceKeys::of(calendar.unwrap_or(&Component::calendar()), stored);
         let entries = calendar.into_iter().flat_map(Component::entries);
@@ -153,7 +154,8 @@ impl<'a> ComparedEvent<'a> {
         self.get(None).filter(|master| master.is_cancelled)
     }
 
-    /// The master and the instances for which two versions may differ, in order.
+    /// The keys of all instances in which this version of the event and `other` may differ, sorted: the master, every override, and
+    /// every EXDATE that only one version has.
     pub(super) fn keys_with(&self, other: &Self) -> BTreeSet<InstanceKey> {
         let excluded = self.excluded.symmetric_difference(&other.excluded);
         let keys = self.entries.keys().chain(other.entries.keys()).copied();
@@ -185,7 +187,8 @@ impl<'a> ComparedEvent<'a> {
         }
     }
 
-    /// Whether the instance is at the same time; for the master, whether it generates the same instances.
+    /// Whether the instance `key` is at the same time in this version of the event as in `old`. For the master: whether both versions
+    /// generate the same instances.
     pub(super) fn has_times_of(&self, old: &Self, key: InstanceKey) -> bool {
         !self.is_rescheduled(old, key) && !old.is_rescheduled(self, key)
     }
@@ -235,7 +238,8 @@ impl<'a> ComparedEvent<'a> {
             .map(|it| it.to_component()))
     }
 
-    /// DTSTAMP of the next message. It is later than that of the last one, even within a second.
+    /// The DTSTAMP for the next scheduling message, in Unix seconds. It is later than that of the previous message, even within one
+    /// second.
     pub(super) fn next_stamp(&self, now: i64) -> i64 {
         let stamps = self
             .entries
@@ -301,7 +305,7 @@ pub(super) fn sequence(entry: &Component) -> u32 {
     written.unwrap_or(0).min(MAX_SEQUENCE)
 }
 
-/// Replaces the entries of an object that have these keys, and adds the others.
+/// Puts `entries` into a calendar object: each replaces the object's entry for the same instance, or is appended if there is none.
 pub(super) fn replace_entries(calendar: &mut Component, mut entries: BTreeMap<InstanceKey, Component>) {
     let keys = InstanceKeys::of(calendar, None);
     for entry in calendar.entries_mut() {
@@ -312,7 +316,8 @@ pub(super) fn replace_entries(calendar: &mut Component, mut entries: BTreeMap<In
     calendar.components.extend(entries.into_values());
 }
 
-/// Copies parameters, or their absence. A line that has them already keeps its octets.
+/// Copies the named parameters from one property to another, and removes those that `from` lacks. If nothing differs, `to` keeps its
+/// original bytes.
 pub(super) fn copy_parameters(from: &Property, to: &mut Property, names: &[&str]) {
     for name in names {
         match from.param(name) {

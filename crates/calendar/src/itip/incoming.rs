@@ -160,7 +160,8 @@ pub fn receive_with(
     Ok(result)
 }
 
-/// A user who goes back to an earlier invitation gets it without the changes of instances since, which may be forged.
+/// If the user applies an older invitation again, drops the stored overrides (changed instances) that this invitation lacks, because
+/// they may be forged. Overrides that only record an answer are kept.
 fn forget_later_overrides(old: &mut ComparedEvent<'_>, new: &ComparedEvent<'_>, method: Method) {
     let masters = old.get(None).zip(new.get(None));
     let goes_back = masters.is_some_and(|(stored, arriving)| arriving.version <= stored.version);
@@ -243,7 +244,7 @@ fn request(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, user: CalendarUser<
                 if let Some(class) = private.and_then(|it| it.get("CLASS")) {
                     entry.set(class.clone());
                 }
-                // A cancellation ends the answer, but not what the recipient has set in the event.
+                // A cancellation resets the recipient's answer, but keeps the recipient's own alarms and properties.
                 personalize(
                     entry,
                     old.get(key),
@@ -275,8 +276,9 @@ fn is_sent_after(stored: &ComparedEntry<'_>, master: &ComparedEntry<'_>, known_s
     !is_between && stamp > master.version.1
 }
 
-/// Whether an override stays although a new version of the series lacks it. Google always leaves overrides out. From other senders, a
-/// series whose SEQUENCE has not risen says nothing about an instance with a higher one. RFC 5546 §2.1.5
+/// Whether a stored override (a changed instance) is kept although the organizer's new version of the series lacks it. It is kept if
+/// the sender is Google, which always leaves overrides out, or if the series' SEQUENCE has not risen and is below the override's. RFC
+/// 5546 §2.1.5
 fn stays(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, key: InstanceKey) -> bool {
     let producer = new.calendar.and_then(|message| message.value("PRODID"));
     let [before, now, of_instance] =
@@ -284,7 +286,8 @@ fn stays(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, key: InstanceKey) -> 
     producer.is_some_and(|it| it.starts_with("-//Google")) || (now <= before && now < of_instance)
 }
 
-/// An entry of the organizer with the recipient's own answer, alarms and properties. Nobody else can set these.
+/// Takes an entry that the organizer has sent, and puts in the recipient's own answer, alarms and personal properties from the stored
+/// entry `before`. Nobody but the recipient can set these.
 fn personalize(
     mut entry: Component,
     before: Option<&ComparedEntry<'_>>,

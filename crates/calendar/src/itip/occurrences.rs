@@ -46,7 +46,8 @@ impl Occurrences {
     }
 }
 
-/// Whether a master has no more instances than another with the same start, as far as their text shows it.
+/// Whether `master` certainly has no instances beyond those of `other`, which has the same start. Only the text of the recurrence rules
+/// is compared; they are not expanded.
 pub(super) fn is_plainly_within(master: &Component, other: &Component) -> bool {
     let [zone, other_zone] = [master, other].map(|entry| entry.get("DTSTART")?.param("TZID"));
     let is_single = RULES.iter().all(|name| master.get(name).is_none());

@@ -40,7 +40,7 @@ struct AttendeeNotice {
     is_cancellation: bool,
     is_update: bool,
     entries: Vec<InstanceKey>,
-    /// Overrides to which the attendee of the series is not invited.
+    /// The instances to which the attendee is not invited despite being invited to the series, by their RECURRENCE-ID in Unix seconds.
     excluded: Vec<i64>,
 }
 
@@ -103,7 +103,8 @@ pub(super) fn schedule(
     Ok(messages)
 }
 
-/// Sets SEQUENCE and asks for new answers where that is needed. Returns the instances whose attendees must be told.
+/// Raises SEQUENCE and resets the attendees' answers where the organizer's change requires it. Returns the instances whose attendees
+/// must be told.
 fn revise(old: &ComparedEvent<'_>, new: &mut Component, user: CalendarUser<'_>) -> BTreeSet<InstanceKey> {
     let (series, mut changed, mut revisions) =
         (ComparedEvent::of(Some(new)), BTreeSet::new(), BTreeMap::new());
@@ -148,8 +149,9 @@ fn revise(old: &ComparedEvent<'_>, new: &mut Component, user: CalendarUser<'_>) 
     if changed.iter().any(|key| !series.entries.contains_key(key)) {
         changed.insert(None);
     }
-    // Undo in a client brings back a removed attendee together with the answer, which the cancellation has ended in that attendee's
-    // copy. SCHEDULE-STATUS tells such a line from one that a mail program has added for the reply of an uninvited guest.
+    // Undo in a client brings back a removed attendee with the old answer, although the cancellation has reset that answer in the
+    // attendee's copy. Such an ATTENDEE line has SCHEDULE-STATUS, unlike a line that a mail program has added for an uninvited guest's
+    // reply.
     let invited = BTreeSet::from_iter(old.entries.values().flat_map(|entry| entry.attendees.keys()));
     let has_stale_answer = |attendee: &Property| {
         attendee.param("SCHEDULE-STATUS").is_some()
@@ -173,7 +175,8 @@ fn revise(old: &ComparedEvent<'_>, new: &mut Component, user: CalendarUser<'_>) 
     changed
 }
 
-/// For an instance whose exclusion or override was removed: a SEQUENCE above that of the last message about it.
+/// The SEQUENCE for an instance whose EXDATE or override the organizer has removed. It is higher than that of the last message about
+/// the instance.
 fn sequence_of_restored(old: &ComparedEvent<'_>, new: &ComparedEvent<'_>, key: InstanceKey) -> Option<u32> {
     let highest = new.active(key)?.version.0.max(old.active(None)?.version.0);
     match old.get(key) {
@@ -274,7 +277,8 @@ fn notices(
     Ok(notices)
 }
 
-/// The entry of an instance that takes place. Organizers' clients cancel a series in its master alone.
+/// The entry for an instance, unless the instance or its whole series is cancelled. The master must be checked too, because organizers'
+/// clients mark only the master when they cancel a series.
 fn not_cancelled<'s, 'a>(series: &'s ComparedEvent<'a>, key: InstanceKey) -> Option<&'s ComparedEntry<'a>> {
     series.active(key).filter(|_| series.cancellation().is_none())
 }
@@ -319,7 +323,8 @@ fn cancelled(
     Ok(entries)
 }
 
-/// Takes the answers of others from the stored object, for a client that has not seen the latest ones. RFC 6638 §3.2.10
+/// Copies the other attendees' answers from the stored event into `new`, which comes from a client that has not seen the latest
+/// answers. RFC 6638 §3.2.10
 ///
 /// # Errors
 /// Fails if the result is too large.

@@ -71,7 +71,8 @@ pub(super) fn keep_personal(before: &Component, update: &mut Component, keeps_an
     update.components.extend(before.children("VALARM").cloned());
 }
 
-/// Removes from the entry of an attendee's message how the attendee has filed the meeting, and from where they travel.
+/// Removes an attendee's personal properties, such as how they have filed the meeting and from where they travel, from an entry that is
+/// about to be mailed.
 pub(super) fn remove_personal(entry: &mut Component) {
     entry.properties.retain(|line| {
         // Keep this comment, because Apple Calendar writes it for the organizer to read.

@@ -183,7 +183,8 @@ pub(super) fn keep_proposal(answer: &Property, attendee: &mut Property) {
     }
 }
 
-/// Whether the organizer's copy has the proposal that is in an attendee's answer, if there is one.
+/// Whether the organizer's entry `known` has recorded the new time that the attendee proposes in `answer`. True if `answer` proposes no
+/// time.
 pub(super) fn has_proposal_of(known: &ComparedEntry<'_>, answer: &ComparedEntry<'_>, attendee: &str) -> bool {
     let time = |entry: &ComparedEntry<'_>| Some(Proposal::of(entry.attendees.get(attendee)?)?.time);
     time(answer).is_none_or(|proposed| time(known) == Some(proposed))
@@ -431,7 +432,8 @@ pub fn decline_proposal(
     Ok(message)
 }
 
-/// Whether a message is a DECLINECOUNTER. [`Method`] is released, and cannot get a variant for it.
+/// Whether a scheduling message has the METHOD DECLINECOUNTER. [`Method`] has no variant for it, because adding one would break the
+/// released API.
 pub fn declines_proposal(message: &Component) -> bool {
     message.is("METHOD", DECLINE_METHOD)
 }

@@ -118,7 +118,8 @@ fn looks_like_property(line: &[u8]) -> bool {
     name.starts_with(b"X-") || (is_capital && matches!(rest.trim_ascii_start().first(), Some(b':' | b';')))
 }
 
-/// Whether a line is a part of a text. "Phone: 123" and "https://example.org" are, although they could be properties.
+/// Whether a line is free text that continues the previous value, and not a new property. "Phone: 123" and "https://example.org" count
+/// as text, although they could be parsed as properties.
 fn is_prose(line: &[u8]) -> bool {
     let rest = split_name(line).1;
     let is_property = !rest.starts_with(b": ") && !rest.starts_with(b"://") && Property::parse(line).is_ok();
@@ -287,7 +288,7 @@ impl Tree {
         }
     }
 
-    /// Ends the open components until `depth` are left.
+    /// Closes the innermost open components, whose END lines are missing, until only `depth` components are open.
     fn close_to(&mut self, depth: usize, repairs: &mut Repairs) {
         while self.open.len() > depth
             && let Some(component) = self.open.pop()

@@ -120,7 +120,8 @@ impl StartFinder<'_> {
         !self.starts_in(second, budget).is_empty()
     }
 
-    /// The start of the only instance on the day whose midnight `id` is. `None` if `id` is regular, or could mean something else.
+    /// If the RECURRENCE-ID or EXDATE `id` is a midnight that stands for a whole day, returns the start of the only instance on that
+    /// day. `None` if `id` needs no repair, or is ambiguous.
     fn named_by_midnight(&self, id: &When, id_zones: &Zones, budget: &mut Budget) -> Option<When> {
         if id.is_date() || self.start.is_date() {
             return None;
@@ -129,7 +130,8 @@ impl StartFinder<'_> {
         let converted = self.in_form_of_master(id, id_zones);
         let midnight = [id, &converted].into_iter().find(|when| is_midnight(when))?;
 
-        // A series at 19:00 in New York begins at midnight in UTC, where that time does not stand for a day.
+        // Midnight does not stand for a whole day if it is the series' usual start time: 19:00 in New York, for example, is midnight in
+        // UTC.
         let first_start = id_zones.at(self.zones.instant(self.start), midnight);
         let is_usual_time = !matches!(midnight, When::Floating(_)) && is_midnight(&first_start);
         if is_usual_time || self.has_start(id, id_zones, budget) {

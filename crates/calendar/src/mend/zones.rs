@@ -14,7 +14,8 @@ use crate::{
 const TIMES: [&str; 6] = ["DTSTART", "DTEND", "DUE", "RECURRENCE-ID", "RDATE", "EXDATE"];
 /// The most unknown names in one object for which a zone is searched.
 const MAX_GUESSES: usize = 32;
-/// The most VTIMEZONE definitions in one object that are compared with the zone of their name. Each takes a budget of its own.
+/// The most VTIMEZONEs in one object whose rules are compared with the IANA zone that their name resembles. Each comparison has a work
+/// budget of its own.
 const MAX_MISSPELT: usize = 2;
 
 fn is_floating(property: &Property) -> bool {
@@ -80,8 +81,8 @@ pub(crate) fn apply_file_zone(
     is_applied
 }
 
-/// Moves a series from UTC into a zone, in which Google Calendar repeats it. `None` if that changes nothing, or if the
-/// series shows that it does repeat in UTC.
+/// Converts a recurring event from UTC to the time zone `tzid`, because Google Calendar repeats such an event in local time. `None` if
+/// that changes nothing, or if the event's own data shows that it does repeat in UTC.
 fn repeat_in_zone(calendar: &mut Component, tzid: &str) -> Option<()> {
     let master = calendar.master()?;
     let start = master.when("DTSTART").filter(|it| matches!(it, When::Utc(_)))?;

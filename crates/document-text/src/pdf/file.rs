@@ -70,7 +70,8 @@ impl<'f> File<'f> {
         }
     }
 
-    /// The stream that a dictionary begins, or else the value itself. Its length is trusted only if `endstream` is there.
+    /// If the keyword `stream` follows the dictionary `value`, returns the PDF stream that it begins; otherwise returns `value`. The
+    /// declared length is trusted only if `endstream` follows at that position.
     fn with_stream(&self, value: Value, parser: &mut Parser<'_>) -> Value {
         parser.skip_space();
         let Some(data) = parser.rest.strip_prefix(b"stream") else {
@@ -176,7 +177,7 @@ impl<'f> File<'f> {
     }
 }
 
-/// The number in `12 0 `, at the end of what stands before `obj`.
+/// Parses the object number from the bytes before the keyword `obj`: 12 in `12 0 obj`.
 fn object_number(before: &[u8]) -> Option<u32> {
     let end = before.get(before.len().saturating_sub(32)..)?;
     let mut words = end.rsplit(|byte| is_space(*byte)).filter(|word| !word.is_empty());

@@ -45,7 +45,8 @@ impl<T> Ranges<T> {
 pub(super) struct Font<'f> {
     has_wide_codes: bool,
     pub(super) is_vertical: bool,
-    /// The text of the first code of each range, in UTF-16. Its last unit counts up with the code.
+    /// Maps ranges of character codes to text. Each value is the UTF-16 text of the range's first code; for later codes, its last unit
+    /// is incremented.
     texts: Ranges<Vec<u16>>,
     base: BaseEncoding,
     /// A width for each code of a range, or one for all.

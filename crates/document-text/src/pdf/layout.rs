@@ -125,7 +125,8 @@ impl<'o> Layout<'o> {
         }
     }
 
-    /// TeX writes `ü` as an accent, a step back and a letter. Returns whether this is such a letter.
+    /// If the output ends with a separate accent, combines that accent with `letter` and returns true. TeX draws `ü` as an accent, a
+    /// step back and a letter.
     fn put_under_accent(&mut self, letter: &str) -> bool {
         let Some(accent) = self
             .output

@@ -46,7 +46,7 @@ impl Value {
             .map_or(&NULL, |(_, value)| value)
     }
 
-    /// The items of an array. Another value stands for an array with only it.
+    /// The items of a PDF array. Null gives no items, and any other value counts as an array of one item.
     pub(super) fn items(&self) -> &[Self] {
         match self {
             Self::Null => &[],

@@ -140,8 +140,8 @@ pub(super) fn size<S: EmailSource>(source: &mut S, part: &MimePart) -> Result<u6
     Ok(size)
 }
 
-/// The decoded size of base64 whose lines are as long as the first, so that opening a message does not read its attachments.
-/// `None` if the last line does not begin where it then must.
+/// Calculates the decoded size of base64 from its beginning and end, assuming that all lines are as long as the first. So opening a
+/// message need not read its attachments. `None` if the position of the last line contradicts that assumption.
 fn size_of_equal_lines(head: &[u8], tail: &[u8], octets: u64) -> Option<u64> {
     let line = head.get(..=head.iter().position(|octet| *octet == b'\n')?)?;
     let (line_octets, characters) = (line.len() as u64, line.trim_ascii().len() as u64);

@@ -68,7 +68,7 @@ impl BlobEncoder {
         last: 0,
     };
 
-    /// The next encoded octets; `None` ends the blob.
+    /// Encodes the next chunk of the blob, and returns the bytes that are ready. Pass `None` after the last chunk.
     pub fn encode(&mut self, chunk: Option<&[u8]>) -> Vec<u8> {
         let octets = chunk.unwrap_or_default();
         match self {
@@ -404,7 +404,7 @@ fn header_of(
     }
 }
 
-/// Names the property of the Email in an error about one of its parts.
+/// Prefixes the property path in an error about a body part with `list`, the Email property that contains the part.
 fn within(list: &str, why: JmapError) -> JmapError {
     match why.to_json().pointer("/properties/0").and_then(Value::as_str) {
         Some(property) => {

@@ -85,7 +85,8 @@ impl<'p> HeaderProperty<'p> {
     }
 }
 
-/// The form of a field that RFC 5322 or RFC 2369 defines. Other fields may have any form.
+/// The parsed form (addresses, date, text and so on) of a header field that RFC 5322 or RFC 2369 defines. `None` for other fields,
+/// which may be requested in any form.
 fn defined_form(field: &str) -> Option<HeaderForm> {
     let field = field.to_ascii_lowercase();
     Some(

@@ -48,7 +48,7 @@ const PART_PROPERTIES: [&str; 10] = [
     "location",
 ];
 
-/// The properties that describe the body: those for which its beginning is enough, and the others.
+/// The Email properties that can be computed from the beginning of the body. The next constant lists those that need the whole body.
 const OF_BEGINNING: [&str; 2] = ["hasAttachment", "preview"];
 const OF_WHOLE_BODY: [&str; 5] = [
     "attachments",
@@ -91,7 +91,8 @@ impl EmailRequest {
             || HeaderProperty::parse(name).is_some()
     }
 
-    /// Takes the arguments about bodies. Properties that do not come from the message are left to the caller.
+    /// Parses the body-related arguments of `Email/get` or `Email/parse`, such as `bodyProperties`. Properties that do not come from
+    /// the message itself are left to the caller.
     pub fn parse(arguments: &mut MethodArguments, properties: &[String]) -> Result<Self, JmapError> {
         let body_properties: Option<Vec<String>> = arguments.take("bodyProperties")?;
         let body_properties = body_properties.unwrap_or_else(|| PART_PROPERTIES.map(str::to_owned).into());

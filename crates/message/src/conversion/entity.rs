@@ -30,7 +30,7 @@ pub(super) struct EntityHeader {
     lacks_version: bool,
     /// Whether a field has been read yet. The first line of a header cannot be a continuation line.
     has_field: bool,
-    /// The lines of Content-Transfer-Encoding, until it is known whether it changes.
+    /// The lines of the Content-Transfer-Encoding field, held back until it is known whether the conversion changes the encoding.
     held: Vec<u8>,
     /// Whether the last line was a part of the held Content-Transfer-Encoding field.
     is_held: bool,

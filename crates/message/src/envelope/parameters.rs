@@ -106,7 +106,7 @@ impl Notify {
         Ok(Self::On(on))
     }
 
-    /// The same request, but without reports of success.
+    /// This NOTIFY value with SUCCESS removed. It becomes NEVER if neither FAILURE nor DELAY is left.
     pub const fn without_success(self) -> Self {
         match self {
             Self::Never

@@ -108,7 +108,7 @@ impl SystemFlags {
         Self(self.0 & !less.0)
     }
 
-    /// Whether all of these are set.
+    /// Whether all flags in `these` are set.
     pub const fn has(self, these: Self) -> bool {
         self.0 & these.0 == these.0
     }
@@ -246,8 +246,8 @@ impl Keywords {
         StoredFlags::new(flags.system, keywords.map(|(number, _)| number).collect())
     }
 
-    /// Gives numbers to the keywords that have none; says whether there were any. There may then be more than
-    /// [`MAX_MAILBOX_KEYWORDS`], which must not be stored.
+    /// Adds the keywords of `flags` that this mailbox's table lacks, and returns whether any were added. The table may then have more
+    /// than [`MAX_MAILBOX_KEYWORDS`] entries, and must not be stored in that case.
     pub fn add(&mut self, flags: &Flags) -> bool {
         let known = self.0.len();
         for keyword in &flags.keywords {

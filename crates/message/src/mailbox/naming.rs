@@ -47,7 +47,8 @@ impl Default for Naming {
 }
 
 impl Naming {
-    /// Turns a written name into a shown one, or back. The two separators change places, so no two names become the same.
+    /// Exchanges the configured hierarchy separator and `/` in a mailbox name. This converts the name that a client writes to the form
+    /// with `/` between levels, or back. Because the two characters change places, no two names become the same.
     pub fn swapped<'n>(&self, name: &'n str) -> Cow<'n, str> {
         if self.separator == SEPARATOR {
             return name.into();
@@ -60,12 +61,14 @@ impl Naming {
         name.chars().map(swap).collect()
     }
 
-    /// The shown form of a prefix that is written with or without its last separator.
+    /// Normalises a configured namespace prefix, such as `INBOX.`: its levels are separated by `/`, and a trailing separator is
+    /// removed.
     pub fn prefix(&self, written: &str) -> String {
         self.swapped(written).trim_end_matches(SEPARATOR).to_owned()
     }
 
-    /// The stored form of a shown name, for a user in this domain. A name that lacks the personal prefix is taken as if it had it.
+    /// Converts a client's mailbox name (with `/` between levels) to the name in the store, for a user in `domain`. A name that lacks
+    /// the personal namespace prefix is treated as if it had that prefix.
     pub fn stored(&self, shown: &str, domain: &str) -> String {
         if shown == INBOX {
             return INBOX.to_owned();
@@ -100,7 +103,8 @@ impl Naming {
         joined(&owner, folder)
     }
 
-    /// The shown form of a stored name, for a user in this domain.
+    /// Converts a mailbox name from the store to the name that a user in `domain` sees, with the configured namespace prefixes and with
+    /// `/` between levels.
     pub fn shown(&self, stored: &str, domain: &str) -> String {
         if stored == INBOX || stored.is_empty() {
             return stored.to_owned();

@@ -58,12 +58,12 @@ impl Rights {
         Self(self.0 & !less.0)
     }
 
-    /// Whether all of these are included.
+    /// Whether all rights in `these` are included.
     pub const fn has(self, these: Self) -> bool {
         self.0 & these.0 == these.0
     }
 
-    /// Whether at least one of these is included.
+    /// Whether at least one of the rights in `these` is included.
     pub const fn has_any(self, these: Self) -> bool {
         self.0 & these.0 != 0
     }

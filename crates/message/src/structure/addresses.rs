@@ -158,7 +158,8 @@ impl ListReader<'_> {
         }
     }
 
-    /// Ends an open group, also beyond the limit, so that every group has an end.
+    /// Appends the end marker of an open address group. This ignores the limit on the number of addresses, so that every group has an
+    /// end.
     fn end_group(&mut self) {
         if self.in_group {
             self.list.push(ImapAddress::GroupEnd);
@@ -201,7 +202,7 @@ struct NameWords {
     local_is_quoted: bool,
     /// Whether white space came since the last word.
     gap: bool,
-    /// The last comment.
+    /// The text of the last comment in parentheses, which serves as the display name if there is no other.
     comment: Vec<u8>,
 }
 
@@ -260,7 +261,7 @@ impl NameWords {
         }
     }
 
-    /// Display name and local part.
+    /// Splits the collected words into the display name and the local part of the address.
     fn split_local(&mut self) -> (&[u8], &[u8]) {
         if !self.local_is_quoted {
             let mut position = 0;

@@ -43,7 +43,7 @@ impl ParseBudget {
         left.is_some()
     }
 
-    /// Keeps the value of a field unless the field came before.
+    /// Stores a header field's value in `place`, unless an earlier field with the same name has already filled it.
     pub(super) fn keep_first(&mut self, place: &mut Option<RawText>, value: &[u8]) {
         if place.is_none() {
             *place = self.keep(value);

@@ -69,7 +69,7 @@ impl<'a> MarkedLine<'a> {
     }
 }
 
-/// Whether the line that begins with `kept` and `chunk` can be a delimiter.
+/// Whether a line could be a MIME boundary delimiter, that is, may start with `--`. The line so far is `kept` followed by `chunk`.
 pub(crate) fn may_begin(kept: &[u8], chunk: &[u8]) -> bool {
     kept.iter().chain(chunk).take(2).all(|octet| *octet == b'-')
 }

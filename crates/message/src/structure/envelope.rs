@@ -46,7 +46,8 @@ pub enum ImapAddress {
 }
 
 impl ImapAddress {
-    /// `local@domain`, or the local part if there is no domain. It need not be valid. `None` for the marks of a group.
+    /// The address as `local@domain`, or only the local part if there is no domain. It need not be valid. `None` for the start or end
+    /// of an address group.
     pub fn text(&self) -> Option<String> {
         match self {
             Self::Mailbox { mailbox, host, .. } if *host == "" => Some(mailbox.to_string()),

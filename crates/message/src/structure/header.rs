@@ -18,7 +18,8 @@ pub(crate) struct HeaderParser {
     /// The field that is being read, and its value so far.
     field: Option<Field>,
     value: Vec<u8>,
-    /// Whether each of these fields has been seen already. Of repeated fields, the first counts.
+    /// Whether Content-Type has been seen already; the following flags do this for other header fields. Of repeated fields, the first
+    /// counts.
     has_content_type: bool,
     has_encoding: bool,
     /// Whether Content-Type came without a type that can be read.
@@ -102,7 +103,8 @@ impl HeaderParser {
         self.of_message.then(|| std::mem::take(&mut self.envelope))
     }
 
-    /// Whether the header may end without an empty line: that of a part whose body does not begin with another header.
+    /// Whether this header may end without an empty line. That is allowed only for a MIME part whose body is not an embedded message,
+    /// which would begin with another header.
     fn is_of_part(&self, part: &MimePart) -> bool {
         !self.of_message && !self.in_digest && !part.media.is_message()
     }

@@ -135,7 +135,7 @@ impl MediaType {
         Self("message/rfc822".into())
     }
 
-    /// The type of two tokens of RFC 2045 §5.1.
+    /// Builds the media type `main/sub`, in lower case. `None` unless both names are valid tokens. RFC 2045 §5.1
     pub fn from_tokens(main: &[u8], sub: &[u8]) -> Option<Self> {
         if ![main, sub].into_iter().all(is_name) {
             return None;
@@ -174,7 +174,7 @@ impl MediaType {
 /// A parameter of Content-Type or Content-Disposition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parameter {
-    /// The name in lower case, with the marks of RFC 2231: `filename*0*`.
+    /// The parameter's name in lower case, including any RFC 2231 suffix, as in `filename*0*`.
     pub name: RawText,
     /// The value, unquoted.
     pub value: RawText,

@@ -256,7 +256,7 @@ impl StructureScanner {
         }
     }
 
-    /// Shows a container as a leaf because of a limit.
+    /// Treats the multipart or embedded message at `index` as a part without children, because a parser limit was reached.
     fn truncate(&mut self, index: usize) {
         self.budget.is_exceeded = true;
         if let Some(part) = self.parts.get_mut(index) {
@@ -318,8 +318,8 @@ impl StructureScanner {
         end
     }
 
-    /// Closes an entity, not before `inner`, the end of what it contains: the line end before the delimiter may be the
-    /// empty line of a header without a body, and then belongs to the inner entity.
+    /// Records where the body of the MIME entity at `index` ends, and returns that position. It is never before `inner`, the end of the
+    /// last nested entity: the line end before the delimiter may be the empty line that ends the nested entity's header.
     fn close(&mut self, index: usize, begins: Position, inner: Position) -> Position {
         let Some(part) = self.parts.get_mut(index) else {
             return inner;

@@ -170,7 +170,7 @@ impl<'a> AuthorReader<'a> {
         }
     }
 
-    /// `@domain` after the local part.
+    /// Parses the `@domain` that follows the local part `local`, and adds the complete address to the list of authors.
     fn address(&mut self, local: &str) -> Option<()> {
         if self.take(1) != "@" {
             return None;

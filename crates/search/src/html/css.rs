@@ -21,8 +21,8 @@ pub(super) fn decoded_attribute(mut value: &str) -> String {
     (decoded + value).to_ascii_lowercase()
 }
 
-/// A style sheet without its CSS comments, and without the marks of an HTML comment, in which Word wraps its style sheets. A comment
-/// separates words.
+/// Removes CSS comments from a style sheet, and also the `<!--` and `-->` in which Word wraps its style sheets. A CSS comment becomes a
+/// space.
 pub(super) fn without_comments(mut sheet: &str) -> String {
     let mut rules = String::new();
     while let Some((before, comment)) = sheet.split_once("/*") {

@@ -134,7 +134,8 @@ impl Style {
         self.background = later.background.or(self.background);
     }
 
-    /// Whether the element cannot be seen for a reason that [`Self::hides`] does not know.
+    /// Whether the element is invisible because it is clipped, transparent, shrunk or moved out of the window. [`Self::hides`] does not
+    /// check these cases.
     pub(super) fn conceals(self) -> bool {
         let hides = Some(Effect::Hides);
         let is_clipped = self.overflow == hides && (self.height == hides || self.width == hides);
@@ -213,7 +214,8 @@ impl StyleSheet {
         self.style_of(tag).resolve().hides()
     }
 
-    /// The style of the element with this start tag, also from the rules for its name and from the attributes of old HTML.
+    /// Computes the full style of the element with this start tag, including style sheet rules for the element's name and legacy HTML
+    /// attributes such as `bgcolor`.
     pub(super) fn whole_style(&self, tag: &str) -> Style {
         let tag = tag.to_ascii_lowercase();
         let element = name(&tag);

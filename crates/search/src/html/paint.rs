@@ -140,7 +140,8 @@ impl Paint {
         background: Colour::WHITE,
     };
 
-    /// The paint of a child element with this style.
+    /// Computes the font size, colours and visibility of a child element, from the child's own `style` and what it inherits from this
+    /// element.
     pub(super) fn of_child(self, style: Style) -> Self {
         let font_size = match style.font_size {
             Some(FontSize::Pixels(pixels)) => pixels,

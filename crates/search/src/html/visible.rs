@@ -57,7 +57,8 @@ pub(crate) fn visible_text(html: &str) -> VisibleText {
     }
 }
 
-/// The names in lower case and the paints of the open elements, the outermost first.
+/// The stack of open HTML elements, the outermost first: each element's name in lower case, and its computed font size, colours and
+/// visibility.
 #[derive(Default)]
 struct OpenElements(Vec<(String, Paint)>);
 

@@ -1,4 +1,4 @@
-//! Takes the addresses of a mask's owner out of the parts of a message.
+//! Replaces a user's real addresses in the MIME parts of a message with the masked address (an alias) from which the user writes.
 //!
 //! Only an address that stands in a text in one piece is replaced. If an address is found in any other form, the message is refused:
 //! more rewriting would damage mail, and would still miss the next encoding.
@@ -23,11 +23,13 @@ pub(super) const PROTECTED: MaskingError =
 const ARMOR: &str = "-----BEGIN PGP ";
 const KEY_ARMOR: &str = "-----BEGIN PGP PUBLIC KEY";
 
-/// What precedes the owner's address in the public link to a file. With the mask there, the link would lead nowhere.
+/// The URL path that precedes the user's real address in the public link to a file. With the masked address in its place, the link
+/// would lead nowhere.
 const FILE_LINK: &[u8] = b"/dav/public/files/";
 
 impl Finder<'_> {
-    /// Masks the body of a part that has no children. Returns it with its header, which is masked already.
+    /// Replaces the user's real addresses with the masked address in the body of a MIME part that has no children. Returns the whole
+    /// part; `header` must have had its addresses replaced already.
     pub(super) fn leaf(
         &self,
         part: &MimePart,
@@ -44,7 +46,8 @@ impl Finder<'_> {
         if self.has_own_file_link(&content) {
             return Err(CannotHide("a link to your files has your real address"));
         }
-        // Receipts and reports return the header of the original as a text.
+        // Read receipts and delivery reports quote the original message's header in a part of their own, so treat that part as a
+        // header.
         let masked = if part.media.sub().ends_with("headers") {
             self.header(&content, HeaderOf::Part, room)?
         } else {
@@ -94,7 +97,7 @@ impl Finder<'_> {
                 .any(|line| line.starts_with('>') && self.occurs_in(line.as_bytes()));
         }
 
-        // Each piece ends where a quote begins or ends.
+        // Split the HTML after each `blockquote` tag name, so that each piece lies wholly inside or wholly outside of a quote.
         let mut depth = 0_usize;
         text.split_inclusive("blockquote").any(|piece| {
             let is_quoted = depth > 0;

@@ -1,4 +1,4 @@
-//! Finds the addresses of a mask's owner in a text.
+//! Finds in a text the real addresses of the user who owns a masked address (an alias that hides these addresses).
 //!
 //! These addresses cannot be listed, because tags, patterns, alias domains and catch-alls make them endless. So each address in the
 //! text is checked with the lookup that delivery uses.
@@ -32,7 +32,7 @@ const MAX_LOOKUPS: usize = 100_000;
 /// From this Unicode code point on, writing systems have no spaces between words, so a letter before an address is no part of it.
 const FIRST_UNSPACED: char = '\u{2e80}';
 
-/// Whether an address leads to the owner of a mask.
+/// Whether mail to an address reaches the user who owns the masked address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Ownership {
@@ -40,15 +40,15 @@ pub enum Ownership {
     Foreign,
     /// Only a catch-all leads the address to the owner. Every Message-ID in such a domain looks like one of these addresses.
     CatchAll,
-    /// The address is the owner's own, an alias or another mask, with any tag.
+    /// The address is the user's own address, an alias or another masked address of the user, with any subaddress tag.
     Named,
 }
 
-/// Says which addresses lead to the owner of a mask.
+/// Says which addresses deliver to the user who owns a masked address, and so must be hidden.
 pub trait OwnAddresses: Send + Sync + RefUnwindSafe {
     /// Whether any address in a domain can lead to the owner.
     fn has_domain(&self, domain: &DomainName) -> bool;
-    /// Whether one address leads to the owner of the mask. May block the thread.
+    /// Whether mail to `address` reaches the user who owns the masked address. May block the thread.
     fn ownership(&self, address: &EmailAddress) -> Ownership;
 }
 
@@ -90,7 +90,7 @@ impl<'m> Finder<'m> {
         self.lookups.get() > MAX_LOOKUPS
     }
 
-    /// Whether a whole address, as a header field lists it, is the mask or one of the owner's.
+    /// Whether an address from a header field is the masked address itself, or delivers to the user who owns the masked address.
     pub(super) fn is_own(&self, address: &EmailAddress) -> bool {
         self.masking.is_mask(address) || self.masking.ownership(address) != Ownership::Foreign
     }
@@ -123,15 +123,16 @@ impl<'m> Finder<'m> {
                 .enumerate()
                 .find_map(|(number, (domain_bytes, domain))| {
                     let (local_bytes, ownership) = self.own_local_part(before, domain, rule)?;
-                    // Accept a shorter domain only for a named address: any host name can begin with the domain of a catch-all by
-                    // chance.
+                    // Accept a domain other than the longest candidate only for an explicit address of the user, not for a catch-all:
+                    // any host name can begin with a catch-all's domain by chance.
                     let is_match = number == 0 || ownership == Ownership::Named;
                     is_match.then_some(at - local_bytes..at + sign.len() + domain_bytes)
                 })
         })
     }
 
-    /// The length of the local part at the end of a text, if that makes one of the owner's addresses with the domain.
+    /// If the end of `before`, together with `domain`, is one of the user's addresses, returns the length of its local part and how the
+    /// user owns it.
     fn own_local_part(
         &self,
         before: &[u8],
@@ -162,7 +163,8 @@ impl<'m> Finder<'m> {
         found
     }
 
-    /// Tries each place from `first` on at which the local part may begin: in `?to=ann`, both `to=ann` and `ann` are valid ones.
+    /// Looks up each suffix of `word`, from the index `first` on, as a local part in `domain`. The start of a local part is ambiguous:
+    /// in `?to=ann`, both `to=ann` and `ann` are valid.
     fn look_up(
         &self,
         word: &[u8],

@@ -1,4 +1,4 @@
-//! Takes the owner of a mask out of header fields.
+//! Removes from header fields the real name and addresses of a user who writes from a masked address.
 
 use message::{
     EmailAddress,
@@ -14,8 +14,8 @@ use super::{
 };
 use crate::decode;
 
-/// Header fields that name the author of a message. They get the bare mask whatever they have: a name would tell as much as the
-/// real address, and a mail program may write an address there that this server does not know.
+/// Header fields that name the author of a message. Their value is always replaced by the masked address alone: a display name would
+/// reveal as much as the real address, and a mail program may write an address there that this server does not know.
 const AUTHOR_FIELDS: [&str; 10] = [
     "From",
     "Reply-To",
@@ -70,9 +70,9 @@ const ID_FIELDS: [&str; 4] = ["Message-ID", "In-Reply-To", "References", "Conten
 /// Whose header is masked.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum HeaderOf {
-    /// The message that the owner of the mask writes.
+    /// The message itself, which the user sends from the masked address.
     Message,
-    /// A part of that message, or a message that is attached to it.
+    /// A MIME part of the user's message, or a message that is attached to it.
     Part,
 }
 

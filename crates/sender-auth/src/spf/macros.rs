@@ -23,7 +23,7 @@ enum Piece<'a> {
 
 struct Macro<'a> {
     letter: u8,
-    /// How many parts are kept, from the right.
+    /// How many parts of the macro's value, such as the labels of a domain, are kept, counted from the right.
     parts: usize,
     is_reversed: bool,
     delimiters: &'a str,

@@ -25,7 +25,7 @@ pub(super) enum Mechanism<'a> {
     Exists(MacroString<'a>),
 }
 
-/// How many bits of addresses are compared.
+/// The CIDR prefix lengths of an SPF mechanism, for IPv4 and IPv6: how many leading bits of addresses are compared.
 #[derive(Clone, Copy)]
 pub(super) struct Prefixes {
     v4: u32,

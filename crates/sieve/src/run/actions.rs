@@ -66,7 +66,8 @@ impl Run<'_> {
         at_most(self.plan.stored.len(), MAX_MAILBOXES, "mailboxes for one message")
     }
 
-    /// Turns the `keep` of the stage that has ended back into the implicit keep, so that the next stage decides.
+    /// Undoes an explicit `keep` of the previous stage (group of scripts) and restores the implicit keep, so that the next stage
+    /// decides where the message goes.
     pub(super) fn pass_keep_on(&mut self) -> Checked {
         let Some(flags) = self.explicit_keep.take() else {
             return Ok(());

@@ -101,7 +101,7 @@ fn wildcards(
     steps: &mut Steps,
 ) -> Checked<Option<Places>> {
     let (mut places, mut at) = (Vec::from_iter(Some(0..text.len())), 0);
-    // The pattern after the last `*`, and the number of places up to it.
+    // The point to backtrack to: the pattern after the last `*`, and the number of match variables up to that `*`.
     let mut star = None;
     let after_letter = |at: usize| at + first_letter(text.get(at..).unwrap_or_default());
     loop {

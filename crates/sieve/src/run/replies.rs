@@ -100,7 +100,8 @@ impl<'r> Run<'r> {
         at_most(self.requests.redirects.len(), MAX_REDIRECTS, "redirects")
     }
 
-    /// Notes an address that the script itself puts into a variable, such as a deputy's. A masked reply keeps such an address.
+    /// Remembers a `set` value in which the script's author has written an address, such as a deputy's. A reply from a masked address
+    /// hides the account's addresses, but keeps such an address.
     pub(super) fn note_set_value(&mut self, written: &str) {
         if written.contains('@') && self.account.masking().is_some() {
             self.requests.set_values.insert(written.to_owned());
@@ -262,7 +263,7 @@ impl<'r> Run<'r> {
         unless(self.delivery.is_junk || is_filed, "the message is junk")
     }
 
-    /// The sender, if anything may be sent there.
+    /// The return path, if a reply may be sent to it. Fails if it is empty or not authenticated, or if the message is junk.
     fn reply_address(&mut self) -> Checked<&'r EmailAddress> {
         let sender = self.delivery.sender.ok_or("the return path is <>")?;
         unless(
@@ -321,7 +322,8 @@ impl<'r> Run<'r> {
             .unwrap_or(days * DAY_SECONDS)
             .min(MAX_VACATION_DAYS * DAY_SECONDS);
         if seconds > 0 {
-            // Each mask answers for itself: a missing reply would tell the sender that two addresses have one owner.
+            // Track vacation replies separately for each masked address: a missing reply would tell the sender that two addresses have
+            // one owner.
             let kind = match self.account.masking() {
                 Some(masking) => &format!("vacation of {}", masking.mask().lookup_key()),
                 None => "vacation",
@@ -351,8 +353,9 @@ impl<'r> Run<'r> {
         ))
     }
 
-    /// A text of the script without the addresses that a mask hides. `template` is the text before the expansion of variables.
-    /// The subject and the header that a reply returns by itself stay as they are, so that no guess in them is singled out.
+    /// If the message came to a masked address, hides the account's real addresses in a text from the script. `template` is that text
+    /// before variables were expanded. The original subject and header that a reply quotes automatically are not rewritten: that would
+    /// confirm an address that the sender has guessed.
     fn masked(&self, text: &str, template: &str) -> String {
         match self.masking_for(template) {
             Some(masking) => masking.text(text),
@@ -387,7 +390,8 @@ impl<'r> Run<'r> {
             "the sender wants none",
         )?;
 
-        // A sender who lists guesses in To must not get a reply from the mask only if one of them is right.
+        // Ignore `:addresses` for mail to a masked address. Otherwise a sender could list guesses of the real address in To, and a
+        // reply would confirm that one is right.
         let addresses = if self.account.masking().is_some() {
             &[]
         } else {
@@ -408,7 +412,8 @@ impl<'r> Run<'r> {
         )
     }
 
-    /// A message from the wanted author if the account may use that address; else from the one that the sender wrote to, or its own.
+    /// Composes an outgoing message. Its From is `wanted` if the account may send from that address; otherwise it is the address that
+    /// the sender wrote to, or the account's own address.
     fn compose(&mut self, wanted: &str, to: &EmailAddress, subject: &str, rest: &str) -> Outgoing {
         let mut from = address(wanted).ok();
         if let Some(refused) = from.take_if(|from| !self.account.owns(from)) {

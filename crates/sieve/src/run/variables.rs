@@ -61,7 +61,7 @@ pub(super) struct Variables {
 }
 
 impl Variables {
-    /// Whether a variable is global, and its key.
+    /// Returns whether a variable is global, and its name in lower case without the prefix `global.`.
     fn locate(&self, name: &str) -> (bool, String) {
         let name = name.to_ascii_lowercase();
         match name.strip_prefix("global.") {

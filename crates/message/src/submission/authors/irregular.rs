@@ -179,7 +179,7 @@ pub(super) fn compose(name: &[u8], address: &EmailAddress) -> Vec<u8> {
     value
 }
 
-/// An encoded word, with the characters encoded that a name must not have.
+/// If `word` is an RFC 2047 encoded word, returns it with the characters that a display name must not contain escaped as `=XX`.
 fn regular_encoded_word(word: &[u8]) -> Option<Vec<u8>> {
     let inside = word.strip_prefix(b"=?")?.strip_suffix(b"?=")?;
     let mut regular = b"=?".to_vec();

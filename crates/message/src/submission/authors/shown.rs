@@ -12,7 +12,8 @@ pub(crate) fn shows_exactly(value: &[u8], authors: &[EmailAddress]) -> bool {
     shown.eq(authors.iter().cloned().map(Some))
 }
 
-/// The addresses that are shown, if there are some and all are candidates. Words without a domain are pieces of names.
+/// The addresses that the lenient parser of IMAP and JMAP finds in `value`; `None` if it finds none, or any that is not in
+/// `candidates`. Words without a domain are ignored, as parts of a display name.
 pub(super) fn among(value: &[u8], candidates: &[EmailAddress]) -> Option<Vec<EmailAddress>> {
     let mut shown = Vec::new();
     for (local, host) in mailboxes(value) {
