@@ -35,14 +35,15 @@ const DATABASE: &str = "the database of --newer-postgres";
 /// What a restore has done to accounts and credentials.
 #[derive(Default, Serialize, JsonSchema)]
 pub(crate) struct AccessReport {
-    /// The newer store whose endings were kept; null if none could be read.
+    /// The newer store whose revocations of accounts and credentials were repeated in the restored store; null if none could be read.
     pub(crate) compared_with: Option<String>,
-    /// Why accounts or credentials that were ended since the backup may work again.
+    /// Why accounts or credentials that were deleted or revoked since the backup may work again.
     pub(crate) not_checked: Vec<String>,
     pub(crate) warnings: Vec<String>,
-    /// What is as in the backup. Empty if the whole newer store was read.
+    /// The accounts and credentials that work as in the backup, although some may have been revoked since. Empty if the whole newer
+    /// store was read.
     pub(crate) brought_back: Vec<BroughtBack>,
-    /// What was ended since the backup, and stays so.
+    /// The accounts and credentials that were deleted or revoked since the backup, and stay revoked after the restore.
     pub(crate) kept_ended: Vec<EndedAccess>,
 }
 

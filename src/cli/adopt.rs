@@ -99,16 +99,16 @@ pub(super) struct Adopt {
     /// Copy from this IMAP server, instead of Postfix and Dovecot
     #[arg(long, value_name = "HOST", requires = "logins", conflicts_with_all = ["postfix", "dovecot", "opendkim", "map"])]
     imap: Option<String>,
-    /// Its port (default: 993, or 143 if TLS is not implicit)
+    /// The port of the IMAP server (default: 993, or 143 if TLS is not implicit)
     #[arg(long, requires = "imap")]
     port: Option<u16>,
-    /// How TLS begins there (default: implicit)
+    /// How TLS begins on the connection to the IMAP server (default: implicit)
     #[arg(long, requires = "imap", value_parser = ["implicit", "starttls", "none"])]
     tls: Option<String>,
-    /// Accept exactly this certificate (PEM) there, instead of one of a public authority
+    /// Accept exactly this certificate (PEM) from the IMAP server, instead of one of a public authority
     #[arg(long, value_name = "FILE", requires = "imap")]
     certificate: Option<PathBuf>,
-    /// Log in there as this administrator, whose password is asked for, or read from standard input
+    /// Log in to the IMAP server as this administrator, whose password is asked for, or read from standard input
     #[arg(long, value_name = "NAME", requires = "imap")]
     master_user: Option<String>,
     /// Also copy calendars and contacts, from this CalDAV and CardDAV server

@@ -51,10 +51,11 @@ struct Restore {
     directory: String,
     /// Name of the backup; the newest unless given
     name: Option<String>,
-    /// The data directory that this restore replaces: what was ended there since the backup stays ended (default: the data directory with .old)
+    /// The data directory that this restore replaces: accounts and credentials that were deleted or revoked there since the backup stay
+    /// revoked (default: the data directory with .old)
     #[schemars(extend("format" = FILE))]
     newer: Option<String>,
-    /// The same for a store in PostgreSQL: its URL, or a reference such as file:PATH
+    /// Like --newer, if the replaced store is in PostgreSQL: the URL of its database, or a reference such as file:PATH
     newer_postgres: Option<String>,
     /// Only add what this account had and lacks now, as account restore does
     account: Option<String>,

@@ -69,7 +69,7 @@ pub(super) struct FirstSetup {
     /// The first account, such as alice for alice@DOMAIN
     #[arg(long, value_name = "NAME")]
     account: Option<String>,
-    /// The name of its owner, such as "Alice Smith"
+    /// The full name of the first account's owner, such as "Alice Smith"
     #[arg(long)]
     name: Option<String>,
     /// Run behind this web server, and print its configuration
@@ -86,13 +86,13 @@ pub(super) struct FirstSetup {
     /// Use this certificate chain (PEM) instead of ACME
     #[arg(long, value_name = "FILE", requires = "key")]
     certificate: Option<PathBuf>,
-    /// The key of that certificate
+    /// The private key for --certificate
     #[arg(long, value_name = "FILE", requires = "certificate")]
     key: Option<PathBuf>,
     /// Encrypt the store, and print the recovery key
     #[arg(long)]
     encrypt: bool,
-    /// The master key for that, which is created if it is missing (default: /etc/angarium/master-key)
+    /// The file with the master key for --encrypt, which is created if it is missing (default: /etc/angarium/master-key)
     #[arg(long, value_name = "FILE", requires = "encrypt")]
     master_key: Option<PathBuf>,
     /// Look up servers and links in the DNS lists of this provider, whose terms you accept; may be repeated

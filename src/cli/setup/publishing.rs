@@ -32,7 +32,7 @@ pub(super) struct Publishing {
     /// Publish the DNS records at this provider, and keep them right
     #[arg(long, value_name = "KIND", group = "has_dns_access", value_parser = DnsProviderKind::ALL.map(DnsProviderKind::word))]
     dns: Option<String>,
-    /// The file with its token or TSIG key; do not delete the file
+    /// The file with the DNS provider's API token or TSIG key; do not delete the file
     #[arg(long, value_name = "FILE", requires = "dns")]
     dns_secret: Option<PathBuf>,
     /// For rfc2136 the primary name server, for powerdns its URL, for command the program

@@ -48,10 +48,12 @@ pub(super) struct Restoring {
     /// The name of the backup, as in backup list (default: the newest)
     #[arg(long, value_name = "NAME", requires = "restore")]
     backup: Option<String>,
-    /// The data directory of the old server, if it can be read: what was ended there since the backup stays ended (default: the data directory with .old)
+    /// The data directory of the old server, if it can be read: accounts and credentials that were deleted or revoked there since the
+    /// backup stay revoked (default: the data directory with .old)
     #[arg(long, value_name = "DIR", requires = "restore")]
     newer: Option<String>,
-    /// The same for a store in PostgreSQL: its URL, or a reference such as file:PATH
+    /// The old server's PostgreSQL database (its URL, or a reference such as file:PATH): accounts and credentials that were deleted or
+    /// revoked there since the backup stay revoked
     #[arg(long, value_name = "URL", requires = "restore", conflicts_with = "newer")]
     newer_postgres: Option<String>,
 }

@@ -41,10 +41,10 @@ pub(super) struct Sending {
     /// The login name at the smart host
     #[arg(long, value_name = "NAME", requires_all = ["smart_host", "smart_host_password"])]
     smart_host_user: Option<String>,
-    /// The file with its password; do not delete the file
+    /// The file with the password for the smart host; do not delete the file
     #[arg(long, value_name = "FILE", requires = "smart_host_user")]
     smart_host_password: Option<PathBuf>,
-    /// What its provider names for SPF, such as include:spf.example.net; --dns publishes it
+    /// The SPF term that the smart host's provider documents, such as include:spf.example.net; --dns publishes it
     #[arg(long, value_name = "TERM", requires = "smart_host")]
     smart_host_spf: Option<String>,
 }
