@@ -15,7 +15,7 @@ use message::{id::CommandId, time::Timestamp};
 
 pub use crate::record::outcome::{Appended, Copied, Expunged, FlagsChanged, Outcome};
 use crate::{
-    key::{Damaged, Key, threads::is_of_threads},
+    key::{Damaged, Key, threads::is_thread_table_key},
     record::{self, Record},
 };
 pub use change::Change;
@@ -26,7 +26,7 @@ pub const MAX_WRITES: usize = 9216;
 /// The maximum total size, in bytes, of the keys and values that one command may write.
 pub const MAX_WRITE_OCTETS: usize = 8 << 20;
 /// Initial capacity of a transaction's map of writes. Most commands write no more keys than this.
-pub(crate) const USUAL_WRITES: usize = 12;
+pub(crate) const USUAL_WRITES_PER_COMMAND: usize = 12;
 
 /// Callback through which a command reads the newest value of a key.
 pub type Read<'r> = dyn Fn(&Key) -> Result<Option<Bytes>, Rejected> + 'r;
@@ -46,7 +46,7 @@ pub struct Applied {
 }
 
 /// Returns the size in bytes of a key plus its new value.
-pub(crate) fn octets_of((key, value): (&Key, &Option<Bytes>)) -> usize {
+pub(crate) fn write_size_bytes((key, value): (&Key, &Option<Bytes>)) -> usize {
     key.bytes.len() + value.as_ref().map_or(0, Bytes::len)
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct Transaction<'r> {
 
 impl<'r> Transaction<'r> {
     pub(crate) fn new(id: CommandId, at: Timestamp, has_events: bool, read: &'r Read<'r>) -> Self {
-        let writes = Writes::with_capacity_and_hasher(USUAL_WRITES, RandomState::default());
+        let writes = Writes::with_capacity_and_hasher(USUAL_WRITES_PER_COMMAND, RandomState::default());
         let changes = Vec::new();
         Self {
             id,
@@ -81,9 +81,9 @@ impl<'r> Transaction<'r> {
     pub(crate) fn check_size(&self) -> Result<(), Rejected> {
         // Writes to the thread tables are not counted: a caller that splits work into commands cannot know how many Message-IDs
         // are new to an account.
-        let counted = self.writes.iter().filter(|(key, _)| !is_of_threads(key));
+        let counted = self.writes.iter().filter(|(key, _)| !is_thread_table_key(key));
         let keys = counted.clone().count();
-        let octets: usize = counted.map(octets_of).sum();
+        let octets: usize = counted.map(write_size_bytes).sum();
 
         if keys > MAX_WRITES || octets > MAX_WRITE_OCTETS {
             return Err(Rejected::Broken(format!(

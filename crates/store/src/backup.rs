@@ -60,7 +60,7 @@ const RECORDS_ONLY_FORMAT: u32 = 1002;
 const FORMAT_TITLE: &str = "angarium backup format ";
 const SUBDIRECTORIES: [&str; 2] = ["segments", "manifests"];
 /// The bytes that a backup leaves free on its disk, which may also be the disk of the store.
-const LEAVE_FREE: u64 = 64 << 20;
+const MIN_FREE_DISK_BYTES: u64 = 64 << 20;
 
 /// How much the backups in a directory contain. All backups in one directory are of the same kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -229,17 +229,17 @@ impl BackupDir {
     }
 
     fn open(dir: &Path) -> Result<Self, BackupError> {
-        Self::open_tolerating(dir, &[ErrorKind::ReadOnlyFilesystem])
+        Self::open_with_read_only_fallback(dir, &[ErrorKind::ReadOnlyFilesystem])
     }
 
     /// Opens the backups for a restore, which needs no write permission: root may have copied the backups.
     fn open_to_read(dir: &Path) -> Result<Self, BackupError> {
-        Self::open_tolerating(dir, &[ErrorKind::ReadOnlyFilesystem, ErrorKind::PermissionDenied])
+        Self::open_with_read_only_fallback(dir, &[ErrorKind::ReadOnlyFilesystem, ErrorKind::PermissionDenied])
     }
 
     /// Opens and locks the backups. If opening the lock file for writing fails with an error in `read_only`, it is opened for
     /// reading only.
-    fn open_tolerating(dir: &Path, read_only: &[ErrorKind]) -> Result<Self, BackupError> {
+    fn open_with_read_only_fallback(dir: &Path, read_only: &[ErrorKind]) -> Result<Self, BackupError> {
         let content = content_of(dir)?;
         let path = dir.join("lock");
         let mut options = OpenOptions::new();
@@ -270,12 +270,12 @@ impl BackupDir {
         self.dir.join("manifests").join(name)
     }
 
-    /// Fails if writing `octets` more bytes would leave less than `LEAVE_FREE` on the disk.
+    /// Fails if writing `octets` more bytes would leave less than `MIN_FREE_DISK_BYTES` on the disk.
     fn require_space(&self, octets: u64) -> Result<(), BackupError> {
         let stat =
             rustix::fs::statvfs(&self.dir).map_err(|error| BackupError::io(&self.dir)(error.into()))?;
         let free = stat.f_bavail.saturating_mul(stat.f_frsize);
-        let needed = octets.saturating_add(LEAVE_FREE);
+        let needed = octets.saturating_add(MIN_FREE_DISK_BYTES);
         if free < needed {
             let reason = format!("the disk is full: {free} octets are free, {needed} are needed");
             return Err(BackupError::unusable(&self.dir, reason));

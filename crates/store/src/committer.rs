@@ -23,7 +23,7 @@ use bytes::Bytes;
 use message::id::CommandId;
 
 use crate::{
-    apply::{Applied, Outcome, Rejected, USUAL_WRITES, Writes, check_limit, octets_of},
+    apply::{Applied, Outcome, Rejected, USUAL_WRITES_PER_COMMAND, Writes, check_limit, write_size_bytes},
     command::Proposal,
     engine::{Group, StoreError, Write, remote::MAX_KEY_BYTES, sequence},
     feed::Committed,
@@ -38,7 +38,7 @@ use crate::{
 
 /// How long commands wait for the engine to accept writes. After that, commands are refused until the engine can take a batch
 /// again. An SMTP client waits ten minutes for the reply to its message (RFC 5321 §4.5.3.2.6).
-const MAX_WAIT: Duration = Duration::from_secs(4 * 60);
+const MAX_WAIT_FOR_ENGINE: Duration = Duration::from_secs(4 * 60);
 
 /// A function that reads the newest stored value of a key.
 pub type StoredValues<'r> = dyn Fn(&Key) -> Result<Option<Bytes>, StoreError> + Sync + 'r;
@@ -86,7 +86,7 @@ impl Committer {
                 break;
             }
         }
-        self.core.with_mark(Mark::sync);
+        self.core.update_sequence_mark(Mark::sync);
         drop(guard);
     }
 
@@ -167,7 +167,11 @@ impl Committer {
     /// Waits until the engine can take a batch, and updates `has_room`. After one timeout, later calls only check without
     /// waiting.
     fn wait_for_room(&mut self) -> Result<(), StoreError> {
-        let limit = if self.has_room { MAX_WAIT } else { Duration::ZERO };
+        let limit = if self.has_room {
+            MAX_WAIT_FOR_ENGINE
+        } else {
+            Duration::ZERO
+        };
         let had_room = std::mem::replace(&mut self.has_room, self.core.engine.wait_for_room(limit)?);
 
         match (had_room, self.has_room) {
@@ -198,7 +202,7 @@ impl<'c> Batch<'c> {
 
     /// Reserves memory for the usual number of writes of `tasks` tasks.
     pub(crate) fn reserve(&mut self, tasks: usize) {
-        self.writes.reserve(tasks * USUAL_WRITES);
+        self.writes.reserve(tasks * USUAL_WRITES_PER_COMMAND);
     }
 
     /// Adds the writes of a task to the batch, and returns the answer to give once the batch is written.
@@ -308,7 +312,7 @@ impl<'c> Batch<'c> {
 
     fn extend(&mut self, writes: impl IntoIterator<Item = Write>) {
         for (key, value) in writes {
-            self.octets += octets_of((&key, &value));
+            self.octets += write_size_bytes((&key, &value));
             self.writes.insert(key, value);
         }
     }
@@ -336,12 +340,15 @@ impl<'c> Batch<'c> {
             // A batch without commands has only chunks of uploads or their deletions. The sync of a later command covers them.
             let sync = self.commands > 0;
             let start = Instant::now();
-            let octets = writes.iter().map(|(key, value)| octets_of((key, value))).sum();
+            let octets = writes
+                .iter()
+                .map(|(key, value)| write_size_bytes((key, value)))
+                .sum();
 
             self.core.write(Group { writes, sync })?;
             self.core.count_write(self.commands, octets, start, self.sequence);
             if sync {
-                self.core.with_mark(|mark| mark.write(self.sequence));
+                self.core.update_sequence_mark(|mark| mark.write(self.sequence));
             }
         }
 

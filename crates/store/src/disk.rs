@@ -136,10 +136,10 @@ impl Drop for Lock {
 }
 
 /// How many bytes of a file are compared with the disk at a time.
-const BLOCK: usize = 256 << 10;
+const COMPARED_BLOCK_BYTES: usize = 256 << 10;
 /// Direct I/O needs offsets, lengths and buffers that are aligned to the file system's block size, which is at most this many
 /// bytes.
-const ALIGN: usize = 64 << 10;
+const DIRECT_IO_ALIGNMENT_BYTES: usize = 64 << 10;
 
 /// Makes the content that readers of a file see durable, even if an earlier sync has failed. The file may be replaced by a
 /// copy, so open it only after this call.
@@ -187,9 +187,10 @@ pub(crate) fn check_durable(path: &Path) -> io::Result<()> {
 fn compare(cached: &File, stored: &File) -> io::Result<()> {
     let length = cached.metadata()?.len();
     // A small file gets small buffers, because the allocator of an idle server would keep the pages of large buffers.
-    let block = (length.clamp(1, BLOCK as u64) as usize).next_multiple_of(ALIGN);
-    let mut memory = vec![0; ALIGN + 2 * block];
-    let aligned = memory.as_ptr().align_offset(ALIGN);
+    let block =
+        (length.clamp(1, COMPARED_BLOCK_BYTES as u64) as usize).next_multiple_of(DIRECT_IO_ALIGNMENT_BYTES);
+    let mut memory = vec![0; DIRECT_IO_ALIGNMENT_BYTES + 2 * block];
+    let aligned = memory.as_ptr().align_offset(DIRECT_IO_ALIGNMENT_BYTES);
     let (cache, disk) = memory.split_at_mut(aligned).1.split_at_mut(block);
 
     let disk = disk.split_at_mut(block).0;
@@ -225,7 +226,7 @@ mod tests {
     fn missing_data_is_found() {
         let dir = tempfile::tempdir().unwrap();
         let [cached, stored] = ["cached", "stored"].map(|name| dir.path().join(name));
-        for length in [0, 1, 5000, BLOCK, 2 * BLOCK + 5000] {
+        for length in [0, 1, 5000, COMPARED_BLOCK_BYTES, 2 * COMPARED_BLOCK_BYTES + 5000] {
             let octets: Vec<u8> = (0..length).map(|at| (at % 251) as u8 + 1).collect();
             let middle = length / 2;
             for hole in [0..0, 0..length, middle..length, middle..middle + length.min(1)] {

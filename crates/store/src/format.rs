@@ -21,7 +21,7 @@ pub(crate) const FORMAT_3: u32 = 3;
 pub(crate) const REMOTE_FORMAT: u32 = 3000;
 
 /// The current equivalent of a format that this version reads without converting records; `None` for any other format.
-pub(crate) const fn newest_of(format: u32) -> Option<u32> {
+pub(crate) const fn current_equivalent_format(format: u32) -> Option<u32> {
     match format {
         FORMAT | FORMAT_4 => Some(FORMAT),
         ENCRYPTED_FORMAT | ENCRYPTED_FORMAT_4 => Some(ENCRYPTED_FORMAT),

@@ -8,7 +8,7 @@ use std::{
 
 use crate::{
     disk::{self, Lock},
-    format::{FORMAT, FORMAT_3, REMOTE_FORMAT, SEALED_FORMAT, newest_of},
+    format::{FORMAT, FORMAT_3, REMOTE_FORMAT, SEALED_FORMAT, current_equivalent_format},
 };
 
 /// The text before the format number in the file `format`.
@@ -167,7 +167,9 @@ impl Layout {
     pub(crate) fn read_format(&self) -> Result<Option<u32>, OpenError> {
         let path = self.format.clone();
         match disk::read_number(&path, FORMAT_TITLE) {
-            Ok(format) if format == FORMAT_3 || newest_of(format).is_some() => Ok(Some(format)),
+            Ok(format) if format == FORMAT_3 || current_equivalent_format(format).is_some() => {
+                Ok(Some(format))
+            }
             Ok(REMOTE_FORMAT) => Err(refusal(
                 &self.dir,
                 "its mail is in PostgreSQL, but store.postgres is not set",
@@ -195,7 +197,7 @@ impl Layout {
 
     pub(crate) fn may_be_sealed(&self) -> bool {
         matches!(
-            disk::read_number(&self.format, FORMAT_TITLE).map(newest_of),
+            disk::read_number(&self.format, FORMAT_TITLE).map(current_equivalent_format),
             Ok(Some(SEALED_FORMAT)) | Err(_)
         )
     }

@@ -11,7 +11,7 @@ pub(crate) type Literal = &'static str;
 /// The most texts that are interned, which bounds the leaked memory. All versions of the store together have far fewer
 /// literals.
 const MAX_LITERALS: usize = 4096;
-const MAX_OCTETS: usize = 512;
+const MAX_LITERAL_BYTES: usize = 512;
 
 /// Deserialises a literal by interning it: each distinct text is allocated once, and stays for the life of the process.
 pub(crate) fn intern<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Literal, D::Error> {
@@ -21,7 +21,7 @@ pub(crate) fn intern<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Liter
     if let Some(literal) = known.get(text.as_str()) {
         return Ok(literal);
     }
-    if known.len() >= MAX_LITERALS || text.len() > MAX_OCTETS {
+    if known.len() >= MAX_LITERALS || text.len() > MAX_LITERAL_BYTES {
         return Ok("(text omitted)");
     }
     let literal: Literal = text.leak();

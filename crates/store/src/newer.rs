@@ -26,7 +26,7 @@ use crate::{
         memory::MemoryEngine,
         sequence,
     },
-    format::newest_of,
+    format::current_equivalent_format,
     key::{
         AnyTable, Key, Keyspace, SYSTEM_TENANT,
         access::{CREDENTIALS, PASSKEYS, ROLES, SECOND_FACTORS},
@@ -51,7 +51,7 @@ use crate::{
 };
 
 /// The tables about access that are loaded into [`NewerRecords::view`].
-const TABLES: &[&dyn AnyTable] = &[
+const ACCESS_TABLES: &[&dyn AnyTable] = &[
     &ACCESS_EPOCHS,
     &ACCOUNT_ERASURES,
     &ACCOUNT_RESTRICTIONS,
@@ -145,7 +145,7 @@ impl NewerStore {
             return Err(NewerStoreError::InDatabase);
         }
         let format = layout.read_format()?.ok_or(NewerStoreError::Missing)?;
-        if newest_of(format).is_none() {
+        if current_equivalent_format(format).is_none() {
             return Err(NewerStoreError::OldFormat);
         }
 
@@ -193,7 +193,7 @@ impl NewerStore {
         };
         let view = View::new(snapshot, Arc::default(), keyring, None);
 
-        require_continuation(&view, &restored.snapshot(), backup)?;
+        require_descent_from_backup(&view, &restored.snapshot(), backup)?;
         require_intact_records(&view)?;
         Ok(NewerRecords { view, gaps })
     }
@@ -218,7 +218,7 @@ fn read_directory(
     let is_wanted = |key: &Key| {
         key.space == Keyspace::Meta
             || AUDIT.has(key)
-            || TABLES.iter().any(|table| table.has(key))
+            || ACCESS_TABLES.iter().any(|table| table.has(key))
             || file_keys.contains(key)
     };
     let engine = MemoryEngine::default();
@@ -266,7 +266,7 @@ fn read_directory(
 }
 
 /// Fails unless `newer` once had the state of `restored`, whose sequence number is `backup`.
-fn require_continuation(newer: &View, restored: &View, backup: u64) -> Result<(), NewerStoreError> {
+fn require_descent_from_backup(newer: &View, restored: &View, backup: u64) -> Result<(), NewerStoreError> {
     let found = sequence::decode(newer.get(&sequence::key())?)?;
     if found == 0 || newer.has(&restoring_key())? {
         return Err(NewerStoreError::Missing);
@@ -302,7 +302,7 @@ fn require_continuation(newer: &View, restored: &View, backup: u64) -> Result<()
 /// Fails if any record about access is damaged. Most reads treat a damaged record as missing, which here would revoke a valid
 /// credential.
 fn require_intact_records(newer: &View) -> Result<(), NewerStoreError> {
-    for table in TABLES {
+    for table in ACCESS_TABLES {
         for row in table.rows(newer)? {
             let (key, value) = row?;
             let checked = table.check(&key, &value);

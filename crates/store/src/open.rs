@@ -24,7 +24,7 @@ use crate::{
         },
         sequence,
     },
-    format::{ENCRYPTED_FORMAT, FORMAT, FORMAT_3, newest_of},
+    format::{ENCRYPTED_FORMAT, FORMAT, FORMAT_3, current_equivalent_format},
     layout::{FORMAT_TITLE, Layout},
     mark::Mark,
     options::Options,
@@ -57,7 +57,7 @@ pub struct OpenReport {
 /// Fails if the store's format cannot be read, or this version cannot open a store of that format.
 pub fn needs_conversion(dir: &Path) -> Result<Option<bool>, OpenError> {
     let format = Layout::of(dir).read_format()?;
-    Ok(format.map(|format| newest_of(format) != Some(format)))
+    Ok(format.map(|format| current_equivalent_format(format) != Some(format)))
 }
 
 /// Raises the format number of an open data directory, so that versions without encryption refuse to open it.
@@ -129,7 +129,7 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened<FjallEngine>,
     // Convert a store of an older format.
     if format == Some(FORMAT_3) || layout.upgrade.exists() {
         convert_format_3(&layout, &engine, &gauge)?;
-    } else if let Some(newest) = format.and_then(newest_of)
+    } else if let Some(newest) = format.and_then(current_equivalent_format)
         && format != Some(newest)
     {
         layout.write_format(newest)?;
@@ -177,7 +177,7 @@ fn convert_format_3(layout: &Layout, engine: &FjallEngine, gauge: &SpaceGauge) -
     // version reads the store any more.
     if !layout.upgrade.exists() {
         let needed = upgrade::needed_octets(&engine.disk_use());
-        let free = gauge.for_reclaiming();
+        let free = gauge.bytes_available_for_compaction();
         if free < needed {
             return Err(OpenError::Full {
                 path: layout.dir.clone(),

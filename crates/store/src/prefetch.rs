@@ -22,7 +22,7 @@ use rustix::{
 pub const MESSAGES_AT_ONCE: usize = 64;
 
 /// The most bytes that are prefetched at once, because other reads have to wait behind the prefetch.
-const MAX_BYTES: u64 = 16 << 20;
+const MAX_PREFETCH_BYTES: u64 = 16 << 20;
 
 /// The number of operations that fit into the submission queue of an io_uring.
 const RING_ENTRIES: u32 = 256;
@@ -62,14 +62,14 @@ impl PrefetchMethod {
 
     /// Prefetches these file ranges. `None` stands for a value that needs no read of its own.
     pub(crate) fn prefetch(self, values: impl Iterator<Item = Option<FileRange>>) {
-        let ranges = cold_ranges(values, is_cached);
+        let ranges = collect_uncached_ranges(values, is_cached);
         if ranges.is_empty() {
             return;
         }
 
         let advised = match self {
             Self::SystemCalls => advise(&ranges),
-            Self::IoUring => advise_in_ring(&ranges),
+            Self::IoUring => prefetch_with_io_uring(&ranges),
         };
         if let Err(why) = advised {
             tracing::debug!(target: "angarium::store", %why, "cannot prefetch");
@@ -79,7 +79,7 @@ impl PrefetchMethod {
 
 /// Collects the ranges to prefetch. If the first value is in memory, the others are assumed to be too, and nothing is returned:
 /// looking them all up would slow down a server with a warm cache.
-fn cold_ranges(
+fn collect_uncached_ranges(
     mut values: impl Iterator<Item = Option<FileRange>>,
     is_cached: fn(&FileRange) -> bool,
 ) -> Ranges {
@@ -92,7 +92,7 @@ fn cold_ranges(
     for FileRange { path, offset, length } in [first].into_iter().chain(values.flatten()) {
         ranges.entry(path).or_default().push((offset, length));
         bytes += u64::from(length);
-        if bytes >= MAX_BYTES {
+        if bytes >= MAX_PREFETCH_BYTES {
             break;
         }
     }
@@ -117,7 +117,7 @@ fn advise(ranges: &Ranges) -> io::Result<()> {
 }
 
 /// Prefetches with io_uring. Each call sets up a ring of its own, which costs less than one read from the disk.
-fn advise_in_ring(ranges: &Ranges) -> io::Result<()> {
+fn prefetch_with_io_uring(ranges: &Ranges) -> io::Result<()> {
     let mut ring = new_ring()?;
     let mut files = Vec::new();
     for (path, ranges) in ranges {

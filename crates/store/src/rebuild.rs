@@ -44,7 +44,7 @@ use crate::{
 
 /// How far the counters of UIDs, UIDVALIDITY, MODSEQ and document ids are advanced when their newest values may be lost, so
 /// that no value that a client has seen is given to another message.
-const ADVANCE: u32 = 1 << 20;
+const COUNTER_ADVANCE: u32 = 1 << 20;
 /// The extra advance for each second of a backup's age. With it, a second restore of the same backup also skips the values that
 /// were used after the first restore.
 const ADVANCE_PER_SECOND: u64 = 4;
@@ -105,7 +105,7 @@ pub fn rebuild(engine: &dyn Engine, lost: &dyn Fn(String)) -> Result<(), StoreEr
 /// message which they know, but which is missing now, has vanished.
 pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Result<(), StoreError> {
     let for_age = backup_age.as_secs().saturating_mul(ADVANCE_PER_SECOND);
-    let advance = ADVANCE + for_age.min(MAX_ADVANCE_FOR_AGE) as u32;
+    let advance = COUNTER_ADVANCE + for_age.min(MAX_ADVANCE_FOR_AGE) as u32;
     let rebuild = Rebuild {
         engine,
         lost: &|_| {},
@@ -117,7 +117,7 @@ pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Res
         let (tenant, id, row) = row?;
         let modseq = ModSeq::new(row.modseq.get().saturating_add(advance.into()));
         let state = AccountState {
-            next_document: DocumentId::new(row.next_document.get().saturating_add(ADVANCE)),
+            next_document: DocumentId::new(row.next_document.get().saturating_add(COUNTER_ADVANCE)),
             modseq,
             list_modseq: modseq,
             next_uid_validity: UidValidity::new(row.next_uid_validity.get().saturating_add(advance)),
@@ -188,7 +188,7 @@ impl<'e> GroupWriter<'e> {
 }
 
 fn advanced(uid_validity: UidValidity) -> UidValidity {
-    UidValidity::new(uid_validity.get().saturating_add(ADVANCE))
+    UidValidity::new(uid_validity.get().saturating_add(COUNTER_ADVANCE))
 }
 
 struct Rebuild<'r> {
@@ -229,7 +229,7 @@ impl Rebuild<'_> {
     }
 
     /// Removes each record of `table` whose id has no record in the table `owners`.
-    fn remove_without(&self, table: &TableId, owners: &TableId) -> Result<(), StoreError> {
+    fn remove_records_without_owner(&self, table: &TableId, owners: &TableId) -> Result<(), StoreError> {
         for key in table.keys(&self.view())? {
             let key = key?;
             if !self.has(&owners.sibling(&key))? {

@@ -264,7 +264,7 @@ pub(crate) fn has_checksum(octets: &[u8]) -> bool {
 
 /// Deserialises the last field of a record, which older records lack and which is omitted when empty. A missing field gets its
 /// default.
-fn empty_at_end<'de, D: serde::Deserializer<'de>, T: DeserializeOwned + Default>(
+fn deserialize_trailing_field<'de, D: serde::Deserializer<'de>, T: DeserializeOwned + Default>(
     deserializer: D,
 ) -> Result<T, D::Error> {
     Ok(T::deserialize(deserializer).unwrap_or_default())

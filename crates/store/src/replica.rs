@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use crate::{
-    apply::{Writes, octets_of},
+    apply::{Writes, write_size_bytes},
     command::Proposal,
     committer::Batch,
     engine::{Group, StoreError, Write, remote::QueueControl as _, sequence},
@@ -35,12 +35,12 @@ use crate::{
 };
 
 /// Once a request to the leader, or a log entry, has reached this many bytes, no further task is added to it.
-const ENOUGH_OCTETS: usize = 4 << 20;
+const TASK_GROUP_TARGET_BYTES: usize = 4 << 20;
 /// The most tasks that the leader takes from one request. The sender sends the remaining tasks again.
-const MAX_FORWARDED: usize = 4096;
+const MAX_FORWARDED_TASKS: usize = 4096;
 /// The most deletions of chunks that are kept while there is no leader. Further deletions are left to the cleanup at the next
 /// start.
-const MAX_DEFERRED: usize = 4096;
+const MAX_DEFERRED_CHUNK_DELETIONS: usize = 4096;
 /// The delay between two attempts to write on a full disk.
 const FULL_DISK_PAUSE: Duration = Duration::from_millis(200);
 
@@ -113,7 +113,7 @@ impl Replica {
     /// Decodes the tasks that another node has sent. Their commands get `now`, this node's time, as their timestamp.
     pub fn decode(&self, mut octets: &[u8], now: Timestamp) -> postcard_1::Result<TaskList> {
         let mut tasks = Vec::new();
-        while !octets.is_empty() && tasks.len() < MAX_FORWARDED {
+        while !octets.is_empty() && tasks.len() < MAX_FORWARDED_TASKS {
             let (mut task, rest) = postcard_1::take_from_bytes(octets)?;
             if let Task::Propose(proposal) = task {
                 task = Task::Propose(Box::new(Proposal {
@@ -147,7 +147,7 @@ impl Replica {
         let octets: usize = group
             .writes
             .iter()
-            .map(|(key, value)| octets_of((key, value)))
+            .map(|(key, value)| write_size_bytes((key, value)))
             .sum();
         if group.writes.iter().any(|(key, _)| WEBHOOKS.has(key)) {
             core.has_webhooks.store(true, SeqCst);
@@ -167,7 +167,7 @@ impl Replica {
     pub fn sync(&self, writes: Vec<Write>) -> Result<(), StoreError> {
         let sequence = self.0.statistics().sequence;
         self.write_when_there_is_room(&Group::new(writes, true))?;
-        self.0.with_mark(|mark| mark.write(sequence));
+        self.0.update_sequence_mark(|mark| mark.write(sequence));
         Ok(())
     }
 
@@ -200,7 +200,7 @@ impl TaskList {
         let mut octets = Vec::new();
         for task in &self.0 {
             postcard_1::to_io(task, &mut octets)?;
-            if octets.len() >= ENOUGH_OCTETS {
+            if octets.len() >= TASK_GROUP_TARGET_BYTES {
                 break;
             }
         }
@@ -248,7 +248,9 @@ impl PendingTasks {
     pub fn fail(&mut self, error: &ProposeError) {
         for (task, reply) in std::mem::take(&mut self.0) {
             match *task {
-                Task::Discard { .. } if self.0.len() < MAX_DEFERRED => self.0.push_back((task, reply)),
+                Task::Discard { .. } if self.0.len() < MAX_DEFERRED_CHUNK_DELETIONS => {
+                    self.0.push_back((task, reply))
+                }
                 _ => drop(reply.send(Err(error.clone()))),
             }
         }
@@ -269,7 +271,7 @@ impl Evaluation<'_> {
     /// Whether the group has reached its size limit and takes no more tasks.
     #[must_use]
     pub const fn is_full(&self) -> bool {
-        self.0.octets >= ENOUGH_OCTETS
+        self.0.octets >= TASK_GROUP_TARGET_BYTES
     }
 
     /// Evaluates tasks until the group is full. Blocks.

@@ -17,7 +17,7 @@ use crate::{
         sequence,
     },
     format::FORMAT,
-    key::{Key, Keyspace, blob::BLOBS, encryption::sealed_mark},
+    key::{Key, Keyspace, blob::BLOBS, encryption::sealed_marker_key},
     layout::{Layout, OpenError},
     mark::Mark,
     rebuild::hold_all_tenants,
@@ -74,7 +74,7 @@ pub fn salvage(from: &Path, to: &Path, report: &dyn Fn(SalvageEvent)) -> Result<
     // lost.
     let may_lack_holds = Cell::new(!has_intact_journals(&layout.store));
     let unreadable = |what: String| {
-        if !is_outside_directory(&layout.store, &what) {
+        if !is_loss_outside_directory_keyspace(&layout.store, &what) {
             may_lack_holds.set(true);
         }
         lost(what);
@@ -92,9 +92,9 @@ pub fn salvage(from: &Path, to: &Path, report: &dyn Fn(SalvageEvent)) -> Result<
     }
 
     let may_lack_holds = may_lack_holds.get() || newest < promised;
-    let summary = if is_sealed || engine.get(&sealed_mark())?.is_some() {
+    let summary = if is_sealed || engine.get(&sealed_marker_key())?.is_some() {
         let messages = BLOBS.keys(&engine.snapshot().into())?.count() as u64;
-        sealed::postpone(from, &mut store, may_lack_holds)?;
+        sealed::postpone_repair(from, &mut store, may_lack_holds)?;
         CheckSummary {
             records: read,
             messages,
@@ -134,7 +134,7 @@ fn has_intact_journals(store: &Path) -> bool {
 }
 
 /// Whether the description of a loss names the files of a keyspace other than `Directory`, which holds the legal holds.
-fn is_outside_directory(store: &Path, loss: &str) -> bool {
+fn is_loss_outside_directory_keyspace(store: &Path, loss: &str) -> bool {
     Keyspace::ALL.into_iter().zip(1..).any(|(space, number)| {
         let files = store.join(format!("keyspaces/{number}"));
         space != Keyspace::Directory && loss.contains(&*files.to_string_lossy())

@@ -29,7 +29,7 @@ use crate::{
         Key, Keyspace, TableId,
         blob::{BLOBS, CHUNKS},
         collection::COLLECTION_STATES,
-        encryption::{ENCRYPTION_MARKS, WRAPPED_KEYS, complete_mark, sealed_mark},
+        encryption::{ENCRYPTION_MARKS, WRAPPED_KEYS, all_encrypted_marker_key, sealed_marker_key},
         mailbox::{ACCOUNT_STATES, CHANGED, MESSAGES, STATES, TENANT_STATES},
         spool::DUE,
         threads::{KNOWN_THREADS, THREAD_MERGES},
@@ -45,7 +45,7 @@ const SEALED_RECORD: u8 = 0x81;
 
 /// Whether the records of a key's table are encrypted. Only the tables listed here stay in plain text, so a new table is
 /// encrypted by default.
-fn is_secret(key: &Key) -> bool {
+fn is_in_encrypted_table(key: &Key) -> bool {
     let clear = [
         // These records are needed to decrypt all other records.
         *ENCRYPTION_MARKS,
@@ -76,11 +76,11 @@ pub(crate) fn is_sealed_record(stored: &[u8]) -> bool {
 
 /// Whether a stored value is in plain text but should be encrypted. A damaged value is left alone, because rewriting it would
 /// replace the intact copies on other nodes.
-pub(crate) fn is_exposed(key: &Key, stored: &[u8]) -> bool {
+pub(crate) fn needs_encryption(key: &Key, stored: &[u8]) -> bool {
     if CHUNKS.has(key) {
-        return chunk::is_clear(stored);
+        return chunk::is_unencrypted(stored);
     }
-    is_secret(key) && stored.first() != Some(&SEALED_RECORD) && record::has_checksum(stored)
+    is_in_encrypted_table(key) && stored.first() != Some(&SEALED_RECORD) && record::has_checksum(stored)
 }
 
 pub(crate) fn unreadable(error: EncryptionError) -> StoreError {
@@ -98,7 +98,7 @@ fn authenticated_data(space: Keyspace, key: &[u8]) -> Vec<u8> {
 /// Encrypts the values of those writes that belong to encrypted tables.
 pub(crate) fn seal_records(sealer: &Sealer, writes: &mut [Write]) {
     for (key, value) in writes {
-        let Some(value) = value.as_mut().filter(|_| is_secret(key)) else {
+        let Some(value) = value.as_mut().filter(|_| is_in_encrypted_table(key)) else {
             continue;
         };
 
@@ -145,7 +145,7 @@ impl Core {
     /// Whether the store encrypts its records. If the marker record is unreadable, the format number decides, so that a damaged
     /// store stays as usable as possible.
     fn is_sealed(&self) -> bool {
-        match self.key_record(&sealed_mark()) {
+        match self.key_record(&sealed_marker_key()) {
             Ok(mark) => mark.is_some(),
             Err(_) => self
                 .keyring
@@ -183,7 +183,7 @@ impl Core {
             return self.keyring.write(&*self.engine, group);
         }
 
-        let mark = sealed_mark();
+        let mark = sealed_marker_key();
         if group.writes.iter().any(|(key, _)| *key == mark) {
             self.raise_format()?;
             // Force a sync. Otherwise a power cut could leave a replica with encrypted records, but without the keys for them.
@@ -218,11 +218,11 @@ impl Core {
 impl View {
     /// Whether the store encrypts new records.
     pub fn is_sealed(&self) -> Result<bool, StoreError> {
-        self.has(&sealed_mark())
+        self.has(&sealed_marker_key())
     }
 
     /// Whether the store encrypts its records, and has finished encrypting all data from before encryption was turned on.
     pub fn is_all_encrypted(&self) -> Result<bool, StoreError> {
-        self.has(&complete_mark())
+        self.has(&all_encrypted_marker_key())
     }
 }

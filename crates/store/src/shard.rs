@@ -182,7 +182,7 @@ impl ShardLink {
     /// Writes the store's sequence number to the data directory, so that the next start notices if commands were lost. Blocks.
     pub fn save_sequence(&self) {
         let sequence = self.0.statistics().sequence;
-        self.0.with_mark(|mark| mark.write(sequence));
+        self.0.update_sequence_mark(|mark| mark.write(sequence));
     }
 
     /// Marks the store as failed, which ends the process.

@@ -97,7 +97,7 @@ impl Core {
     }
 
     /// Writes or syncs the sequence mark with `change`, if the store has a data directory.
-    pub(crate) fn with_mark(&self, change: impl FnOnce(&mut Mark) -> io::Result<()>) {
+    pub(crate) fn update_sequence_mark(&self, change: impl FnOnce(&mut Mark) -> io::Result<()>) {
         if let Some(mark) = &self.mark {
             mark.lock().update(change);
         }

@@ -27,15 +27,15 @@ pub enum Space {
 /// The free space is measured again when the last measurement is this old.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The free space is measured again after this many bytes have been written.
-const CHECK_OCTETS: u64 = 16 << 20;
+const CHECK_INTERVAL_BYTES: u64 = 16 << 20;
 /// Each byte of a message takes space twice: it is written to a journal, and to a value file before the journal is deleted.
-const WRITES: u64 = 2;
-/// 1/`COMPACTION_PART` of the file system is kept free for compactions, which write new tables before they delete old tables.
-const COMPACTION_PART: u64 = 64;
+const WRITE_AMPLIFICATION: u64 = 2;
+/// 1/`COMPACTION_SPACE_DIVISOR` of the file system is kept free for compactions, which write new tables before they delete old tables.
+const COMPACTION_SPACE_DIVISOR: u64 = 64;
 /// The most bytes that are kept free for compactions. The engine merges levels of 256 MiB.
 const MAX_COMPACTION_OCTETS: u64 = 512 << 20;
-/// The space that is preallocated for the journal is 1/`HEADROOM_PART` of the reserve file's size, within the two bounds below.
-const HEADROOM_PART: u64 = 4;
+/// The space that is preallocated for the journal is 1/`HEADROOM_DIVISOR` of the reserve file's size, within the two bounds below.
+const HEADROOM_DIVISOR: u64 = 4;
 const MIN_HEADROOM_BYTES: u64 = 256 << 10;
 const MAX_HEADROOM_BYTES: u64 = 64 << 20;
 
@@ -69,7 +69,7 @@ impl SpaceGauge {
         let stat = statvfs(dir)?;
         let octets = stat.f_blocks.saturating_mul(stat.f_frsize);
         Ok(Self {
-            compaction_octets: (octets / COMPACTION_PART).min(MAX_COMPACTION_OCTETS),
+            compaction_octets: (octets / COMPACTION_SPACE_DIVISOR).min(MAX_COMPACTION_OCTETS),
             ..Self::with_probe(Box::new(probe), dir, reserve_octets, file_octets)?
         })
     }
@@ -94,7 +94,7 @@ impl SpaceGauge {
 
     /// Whether there is enough space for a new message of `octets` bytes.
     pub(crate) fn space(&self, octets: u64) -> Space {
-        let needed = octets.saturating_mul(WRITES);
+        let needed = octets.saturating_mul(WRITE_AMPLIFICATION);
         if self.would_leave_free(self.reserve_octets.load(Relaxed).saturating_add(needed)) {
             Space::Enough
         } else {
@@ -103,7 +103,7 @@ impl SpaceGauge {
     }
 
     /// How many bytes a compaction may write before it frees any. It may use all free space except a quarter of the reserve.
-    pub(crate) fn for_reclaiming(&self) -> u64 {
+    pub(crate) fn bytes_available_for_compaction(&self) -> u64 {
         self.check(self.checked.lock());
         let kept = self.reserve_octets.load(Relaxed) / 4 + self.reserved.load(Relaxed);
         self.free().saturating_sub(kept)
@@ -136,7 +136,7 @@ impl SpaceGauge {
     }
 
     pub(crate) fn after_write(&self, octets: u64) {
-        if self.written.fetch_add(octets, Relaxed) + octets >= CHECK_OCTETS
+        if self.written.fetch_add(octets, Relaxed) + octets >= CHECK_INTERVAL_BYTES
             && let Some(checked) = self.checked.try_lock()
         {
             self.check(checked);
@@ -156,7 +156,7 @@ impl SpaceGauge {
 
     /// How many bytes are preallocated behind the end of the journal.
     pub(crate) fn headroom_bytes(&self) -> u64 {
-        (self.file_octets.load(Relaxed) / HEADROOM_PART).clamp(MIN_HEADROOM_BYTES, MAX_HEADROOM_BYTES)
+        (self.file_octets.load(Relaxed) / HEADROOM_DIVISOR).clamp(MIN_HEADROOM_BYTES, MAX_HEADROOM_BYTES)
     }
 
     /// The free bytes at the last measurement.
@@ -244,7 +244,9 @@ impl Reservation {
 
     /// Grows the reservation to fit a message of `octets` bytes, if there is enough space.
     pub(crate) fn reserve(&mut self, octets: u64) -> Space {
-        let more = octets.saturating_sub(self.message).saturating_mul(WRITES);
+        let more = octets
+            .saturating_sub(self.message)
+            .saturating_mul(WRITE_AMPLIFICATION);
         let Some(gauge) = self.gauge.as_ref().filter(|_| more > 0) else {
             return Space::Enough;
         };
@@ -302,7 +304,7 @@ mod tests {
     }
 
     fn check_again(gauge: &SpaceGauge) {
-        gauge.after_write(CHECK_OCTETS);
+        gauge.after_write(CHECK_INTERVAL_BYTES);
     }
 
     #[test]
@@ -357,7 +359,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (gauge, disk) = gauge(dir.path(), RESERVE);
         disk.store(0, SeqCst);
-        gauge.after_write(CHECK_OCTETS - 1);
+        gauge.after_write(CHECK_INTERVAL_BYTES - 1);
         assert_eq!(gauge.free(), RESERVE);
         gauge.after_write(1);
         assert_eq!(gauge.free(), 0);

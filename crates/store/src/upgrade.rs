@@ -23,7 +23,7 @@ use crate::{
         self, Record,
         mailbox::{
             DocumentId, Flags, Keywords, MAX_MAILBOX_KEYWORDS, MailboxMessage, MailboxState, MessageSummary,
-            Uid, own_thread,
+            Uid, derive_thread_id,
         },
         state::AccountState,
     },
@@ -31,11 +31,11 @@ use crate::{
 };
 
 /// How many records are converted in one batch.
-const PAGE: usize = 1000;
+const RECORDS_PER_BATCH: usize = 1000;
 /// The progress of the conversion is logged after every this many records.
-const REPORT_EVERY: u64 = 100_000;
+const RECORDS_PER_PROGRESS_LOG: u64 = 100_000;
 /// The bytes written for each byte of old records: once to a journal, once to a table, and once when tables are merged.
-const WRITES: u64 = 3;
+const WRITE_AMPLIFICATION: u64 = 3;
 
 /// The free bytes that the conversion of a store needs.
 pub(crate) fn needed_octets(used: &DiskUse) -> u64 {
@@ -46,7 +46,7 @@ pub(crate) fn needed_octets(used: &DiskUse) -> u64 {
         Keyspace::Trail,
     ];
     let spaces = used.spaces.iter().filter(|used| converted.contains(&used.space));
-    spaces.map(|used| used.octets * WRITES).sum()
+    spaces.map(|used| used.octets * WRITE_AMPLIFICATION).sum()
 }
 
 /// Converts all records of format 3. Records in the current format, and damaged records, stay unchanged.
@@ -60,7 +60,7 @@ pub fn upgrade(engine: &dyn Engine) -> Result<(), StoreError> {
     upgrade.convert_table(&DOMAINS, |_, old: OldDomain| old.into_current())?;
     upgrade.convert_table(&spool::RECIPIENTS, |_, old: OldSpoolRecipient| old.into_current())?;
     upgrade.convert_table(&STEPS, |_, old: OldTrailStep| old.into_current())?;
-    upgrade.delete_appended()?;
+    upgrade.delete_old_delivery_records()?;
 
     // Rewrite the sequence number with a sync, which makes all earlier batches durable too.
     let sequence = engine.get(&sequence::key())?;
@@ -109,21 +109,21 @@ impl Upgrade<'_> {
         convert: impl Fn(&Self, Vec<(Key, I, O)>) -> Result<Vec<Write>, StoreError>,
     ) -> Result<(), StoreError> {
         loop {
-            let page: Vec<Row> = (&mut *rows).take(PAGE).collect::<Result<_, _>>()?;
+            let page: Vec<Row> = (&mut *rows).take(RECORDS_PER_BATCH).collect::<Result<_, _>>()?;
             let old = page.iter().filter_map(|(key, value)| {
                 let (_, id) = table.parse(key)?;
                 Some((Key::new(table.space, &**key), id, record::decode(value).ok()?))
             });
             let old: Vec<_> = old.collect();
-            let reported = self.converted / REPORT_EVERY;
+            let reported = self.converted / RECORDS_PER_PROGRESS_LOG;
             self.converted += old.len() as u64;
             if !old.is_empty() {
                 self.engine.write(Group::new(convert(self, old)?, false))?;
             }
-            if self.converted / REPORT_EVERY > reported {
+            if self.converted / RECORDS_PER_PROGRESS_LOG > reported {
                 tracing::info!(target: "angarium::store", records = self.converted, "converting the store");
             }
-            if page.len() < PAGE {
+            if page.len() < RECORDS_PER_BATCH {
                 return Ok(());
             }
         }
@@ -189,14 +189,14 @@ impl Upgrade<'_> {
 
             let message = MailboxMessage {
                 message: old.message,
-                other_blob: old.blob.other_than(old.message),
+                other_blob: old.blob.id_if_different_from(old.message),
                 size: old.size,
                 flags: keywords.numbers(&flags),
                 internal_date: old.internal_date,
                 appended: old.appended,
                 modseq: old.modseq,
                 document,
-                thread: own_thread(old.message),
+                thread: derive_thread_id(old.message),
                 saved_after: 0,
             };
             let summary = MessageSummary {
@@ -222,11 +222,11 @@ impl Upgrade<'_> {
 
     /// Deletes the records by which format 3 recognised repeated deliveries. The delivery history of the messages does that
     /// now.
-    fn delete_appended(&self) -> Result<(), StoreError> {
+    fn delete_old_delivery_records(&self) -> Result<(), StoreError> {
         let view = self.view();
         let mut keys = OLD_APPENDED.keys(&view)?.peekable();
         while keys.peek().is_some() {
-            let page = keys.by_ref().take(PAGE).map(|key| Ok((key?, None)));
+            let page = keys.by_ref().take(RECORDS_PER_BATCH).map(|key| Ok((key?, None)));
             let deletions = page.collect::<Result<_, StoreError>>()?;
             self.engine.write(Group::new(deletions, false))?;
         }

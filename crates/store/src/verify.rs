@@ -20,7 +20,7 @@ use std::{
 use invariant::Invariant;
 use message::id::TenantId;
 
-use self::mailboxes::Owner;
+use self::mailboxes::MailboxContext;
 use crate::{
     engine::StoreError,
     key::{
@@ -42,7 +42,7 @@ pub const UNREADABLE: &str =
     "restore a backup, or stop the server and copy what can be read into a new store with `angarium salvage`";
 
 /// The caller's callback can pause or stop a check after every this many records.
-const PAGE: u64 = 1024;
+const RECORDS_PER_PROGRESS_REPORT: u64 = 1024;
 
 /// One problem that a check has found in a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -137,7 +137,7 @@ struct StoreCheck<'c> {
     /// For each kind of counter or index, a sum of hashes that must be 0 at the end of the check.
     sums: BTreeMap<&'static str, u128>,
     /// A cache of the mailbox that the last checked message or expunged message belongs to.
-    mailbox: Option<Owner>,
+    mailbox: Option<MailboxContext>,
 }
 
 impl StoreCheck<'_> {
@@ -229,7 +229,7 @@ impl StoreCheck<'_> {
 
     fn count_record(&mut self) -> Result<(), Stop> {
         self.summary.records += 1;
-        if self.summary.records.is_multiple_of(PAGE) {
+        if self.summary.records.is_multiple_of(RECORDS_PER_PROGRESS_REPORT) {
             self.report_progress()?;
         }
         Ok(())

@@ -208,7 +208,7 @@ impl From<Box<dyn Snapshot>> for View {
 }
 
 /// The most damaged records that are logged, once each. Further damaged records are only counted.
-const MAX_LOGGED: usize = 256;
+const MAX_LOGGED_RECORDS: usize = 256;
 
 /// Counts how often a damaged record was found.
 #[derive(Debug, Default)]
@@ -221,7 +221,7 @@ impl DamagedRecords {
     fn report(&self, damaged: &Damaged) {
         self.found.fetch_add(1, Relaxed);
         let mut logged = self.logged.lock();
-        if logged.len() < MAX_LOGGED && logged.insert(damaged.key.clone()) {
+        if logged.len() < MAX_LOGGED_RECORDS && logged.insert(damaged.key.clone()) {
             tracing::error!(record = %damaged.key, why = %damaged.why, "a record is damaged: run `check store`");
         }
     }

@@ -8,11 +8,11 @@ use std::{fs, io::ErrorKind, path::Path};
 use super::{BackupError, Manifest, entries};
 use crate::disk;
 
-const FOLDER: &str = "configuration";
-const FILE: &str = "angarium.toml";
+const CONFIGURATION_FOLDER: &str = "configuration";
+const CONFIGURATION_FILE: &str = "angarium.toml";
 const SAVED_SETTINGS: &str = "settings.toml";
 /// The name of the file with the checksums. Without a checksum, a configuration file that is cut short could pass as valid.
-const CHECKSUM: &str = "checksum";
+const CHECKSUM_FILE: &str = "checksum";
 
 /// The configuration that a server had when a backup was taken. Settings only refer to secrets, so it contains no secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ impl BackupConfiguration {
     /// # Errors
     /// Fails if the files of the configuration are damaged or cannot be read.
     pub fn read(dir: &Path, backup: &Manifest) -> Result<Option<Self>, BackupError> {
-        let folder = dir.join(FOLDER).join(backup.name());
+        let folder = dir.join(CONFIGURATION_FOLDER).join(backup.name());
         if !folder.try_exists().map_err(BackupError::io(&folder))? {
             return Ok(None);
         }
@@ -45,8 +45,8 @@ impl BackupConfiguration {
             let path = folder.join(name);
             fs::read_to_string(&path).map_err(BackupError::io(&path))
         };
-        let found = Self::new(read(FILE)?, read(SAVED_SETTINGS)?);
-        if read(CHECKSUM)? != found.checksum() {
+        let found = Self::new(read(CONFIGURATION_FILE)?, read(SAVED_SETTINGS)?);
+        if read(CHECKSUM_FILE)? != found.checksum() {
             return Err(BackupError::unusable(
                 &folder,
                 "the configuration is damaged or was edited",
@@ -56,13 +56,13 @@ impl BackupConfiguration {
     }
 
     pub(super) fn save(&self, dir: &Path, backup: &Manifest) -> Result<(), BackupError> {
-        let folder = dir.join(FOLDER).join(backup.name());
+        let folder = dir.join(CONFIGURATION_FOLDER).join(backup.name());
         disk::create_dir_all(&folder, 0o700).map_err(BackupError::io(&folder))?;
 
         for (name, text) in [
-            (FILE, &self.file),
+            (CONFIGURATION_FILE, &self.file),
             (SAVED_SETTINGS, &self.saved_settings),
-            (CHECKSUM, &self.checksum()),
+            (CHECKSUM_FILE, &self.checksum()),
         ] {
             let path = folder.join(name);
             disk::write_file(&path, 0o600, text.as_bytes()).map_err(BackupError::io(&path))?;
@@ -74,13 +74,13 @@ impl BackupConfiguration {
     fn checksum(&self) -> String {
         let file = blake3::hash(self.file.as_bytes());
         let saved_settings = blake3::hash(self.saved_settings.as_bytes());
-        format!("{file}  {FILE}\n{saved_settings}  {SAVED_SETTINGS}\n")
+        format!("{file}  {CONFIGURATION_FILE}\n{saved_settings}  {SAVED_SETTINGS}\n")
     }
 }
 
 /// Deletes the configurations of all backups except those in `kept`.
 pub(super) fn prune(dir: &Path, kept: &[Manifest]) -> Result<(), BackupError> {
-    let folders = match entries(&dir.join(FOLDER)) {
+    let folders = match entries(&dir.join(CONFIGURATION_FOLDER)) {
         Err(BackupError::Io { why, .. }) if why.kind() == ErrorKind::NotFound => return Ok(()),
         folders => folders?,
     };

@@ -23,9 +23,9 @@ use super::{
 use crate::{disk, layout::Layout, options::Options, store::Store};
 
 /// The temporary folder, inside an existing data directory, in which the restored store is written.
-const SCRATCH: &str = "restore.unfinished";
-/// The name of the new store in `SCRATCH`, or in the temporary folder beside the data directory.
-const STAGED: &str = "data";
+const SCRATCH_FOLDER: &str = "restore.unfinished";
+/// The name of the new store in `SCRATCH_FOLDER`, or in the temporary folder beside the data directory.
+const STAGED_STORE_FOLDER: &str = "data";
 
 /// Lets `restore` write a store in a temporary place, advances the store's counters by the age of the backup, and moves the
 /// store to `data`, which must be empty or missing. Blocks.
@@ -65,7 +65,7 @@ fn install_beside(
 ) -> Result<Manifest, BackupError> {
     let (scratch, lock) = create_unfinished(data)?;
 
-    let staged = scratch.dir.join(STAGED);
+    let staged = scratch.dir.join(STAGED_STORE_FOLDER);
     let installed = stage(&staged).and_then(|manifest| {
         fs::rename(&staged, data).map_err(BackupError::io(data))?;
         data.parent()
@@ -84,24 +84,25 @@ fn install_inside(
     data: &Layout,
     stage: impl FnOnce(&Path) -> Result<Manifest, BackupError>,
 ) -> Result<Manifest, BackupError> {
-    let scratch = data.dir.join(SCRATCH);
-    let staged = Layout::of(&scratch.join(STAGED));
+    let scratch = data.dir.join(SCRATCH_FOLDER);
+    let staged = Layout::of(&scratch.join(STAGED_STORE_FOLDER));
 
     // Check before locking, so that no lock file is left in a foreign directory. Check again under the lock, which excludes a server.
     require_no_store(data, &staged)?;
     let _lock = data.lock()?;
     require_no_store(data, &staged)?;
-    remove_interrupted(data)?;
+    remove_interrupted_restore(data)?;
 
     // Only the owner can change the mode. A volume of another owner keeps the mode that its administrator has chosen.
     drop(fs::set_permissions(&data.dir, Permissions::from_mode(0o700)));
     disk::create_dir_all(&scratch, 0o700).map_err(BackupError::io(&scratch))?;
-    let installed = stage(&staged.dir).and_then(|manifest| move_up(&staged, data).map(|()| manifest));
+    let installed =
+        stage(&staged.dir).and_then(|manifest| move_into_data_directory(&staged, data).map(|()| manifest));
 
     // A failure to clean up is ignored. The next restore removes the leftovers, and beside a complete store they do no harm.
     if data.format.exists() {
         drop(disk::remove_dir_all(&scratch));
-    } else if remove_interrupted(data).is_ok() {
+    } else if remove_interrupted_restore(data).is_ok() {
         drop(fs::remove_file(&data.lock));
     }
     installed
@@ -121,7 +122,7 @@ fn require_no_store(data: &Layout, staged: &Layout) -> Result<(), BackupError> {
 fn significant_entries(data: &Layout) -> Result<Vec<PathBuf>, BackupError> {
     let mut paths = entries(&data.dir)?;
     paths.retain(|path| {
-        !["lock", "lost+found", SCRATCH]
+        !["lock", "lost+found", SCRATCH_FOLDER]
             .iter()
             .any(|name| path.ends_with(name))
     });
@@ -130,7 +131,7 @@ fn significant_entries(data: &Layout) -> Result<Vec<PathBuf>, BackupError> {
 
 /// Deletes the leftovers of an interrupted restore: first the files that were moved up, then `mark`, then the temporary folder.
 /// In this order, `require_no_store` recognises every state that a kill can leave.
-fn remove_interrupted(data: &Layout) -> Result<(), BackupError> {
+fn remove_interrupted_restore(data: &Layout) -> Result<(), BackupError> {
     let mut paths = significant_entries(data)?;
     paths.sort_by_key(|path| *path == data.mark);
     for path in paths {
@@ -144,12 +145,12 @@ fn remove_interrupted(data: &Layout) -> Result<(), BackupError> {
             .map_err(BackupError::io(&path))?;
     }
 
-    let scratch = data.dir.join(SCRATCH);
+    let scratch = data.dir.join(SCRATCH_FOLDER);
     disk::remove_dir_all(&scratch).map_err(BackupError::io(&scratch))
 }
 
 /// Moves the files of the staged store into the data directory, durably and one by one: `mark` first and `format` last.
-fn move_up(staged: &Layout, data: &Layout) -> Result<(), BackupError> {
+fn move_into_data_directory(staged: &Layout, data: &Layout) -> Result<(), BackupError> {
     let mut paths = entries(&staged.dir)?;
     paths.retain(|path| *path != staged.lock);
     paths.sort_by_key(|path| (*path != staged.mark, *path == staged.format));

@@ -1,7 +1,7 @@
 //! The encryption keys of a store, saved beside its backups.
 //!
 //! Segments contain no keys. Each backup saves all keys, still wrapped, in `keys/<name of the backup>`, and deletes the key
-//! files that are older than [`KEYS_KEPT`]. So the key of an erased tenant is gone after that time, even for older backups.
+//! files that are older than [`KEY_FILE_RETENTION`]. So the key of an erased tenant is gone after that time, even for older backups.
 //!
 //! The key files are in the directory of the backups, so that a plain copy of that directory can be restored.
 
@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// How long the files with saved keys are kept.
-const KEYS_KEPT: Duration = Duration::from_hours(7 * 24);
+const KEY_FILE_RETENTION: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct SavedKeys {
@@ -110,7 +110,7 @@ fn decrypt_samples(
     Ok(())
 }
 
-/// Deletes the keys that were saved more than [`KEYS_KEPT`] ago. `saved` has the keys of the newest backup.
+/// Deletes the keys that were saved more than [`KEY_FILE_RETENTION`] ago. `saved` has the keys of the newest backup.
 pub(super) fn delete_old(dir: &Path, saved: &SavedKeys, time: BackupTime) -> Result<(), BackupError> {
     let mut files = read_all(dir, saved.mark.as_ref())?;
     let order = BackupOrder::read(dir, time.latest)?;
@@ -118,7 +118,7 @@ pub(super) fn delete_old(dir: &Path, saved: &SavedKeys, time: BackupTime) -> Res
     files.sort_by_key(|file| places.get(&file.backup).copied());
 
     let dates: Vec<_> = files.iter().map(|file| file.keys.at).collect();
-    files.truncate(count_old(&dates, time));
+    files.truncate(count_expired_key_files(&dates, time));
     for file in files {
         let KeyFile {
             path: old, mut keys, ..
@@ -129,7 +129,7 @@ pub(super) fn delete_old(dir: &Path, saved: &SavedKeys, time: BackupTime) -> Res
         let is_replaced = |key: &Key, old: &Bytes| saved.records.get(key).is_some_and(|new| new != old);
         let before = keys.records.len();
         keys.records
-            .retain(|key, value| !is_root(key) && is_replaced(key, value));
+            .retain(|key, value| !is_root_key_record(key) && is_replaced(key, value));
         match keys.records.len() {
             0 => fs::remove_file(&old).map_err(BackupError::io(&old))?,
             left if left < before => write(&old, &keys)?,
@@ -144,10 +144,10 @@ pub(super) fn delete_old(dir: &Path, saved: &SavedKeys, time: BackupTime) -> Res
 ///
 /// The dates may come from a wrong clock, but the order is reliable. So a recent file protects later files that are dated too
 /// early, and a file that is dated in the future expires as soon as a later file does.
-fn count_old(dates: &[Timestamp], time: BackupTime) -> usize {
+fn count_expired_key_files(dates: &[Timestamp], time: BackupTime) -> usize {
     let mut count = 0;
     for (index, &date) in dates.iter().enumerate() {
-        if time.earliest.since(date) > KEYS_KEPT {
+        if time.earliest.since(date) > KEY_FILE_RETENTION {
             count = index + 1;
         } else if date <= time.latest {
             break;
@@ -174,9 +174,9 @@ pub(super) fn restore(
     let mut is_complete = false;
     for KeyFile { keys, .. } in files {
         // An expired file has no root key; it keeps only the old keys of tenants that have got a new key.
-        let has_root = keys.records.keys().any(is_root);
+        let has_root = keys.records.keys().any(is_root_key_record);
         for (key, value) in keys.records {
-            if is_root(&key) || !(is_complete || records.contains_key(&key)) {
+            if is_root_key_record(&key) || !(is_complete || records.contains_key(&key)) {
                 records.insert(key, value);
             }
         }
@@ -191,7 +191,7 @@ pub(super) fn restore(
     Ok(records)
 }
 
-fn is_root(key: &Key) -> bool {
+fn is_root_key_record(key: &Key) -> bool {
     [MASTER, RECOVERY]
         .iter()
         .any(|name| *key == WRAPPED_KEYS.named(SYSTEM_TENANT, name))
@@ -243,7 +243,7 @@ mod tests {
     fn a_wrong_date_neither_hastens_nor_blocks_the_deletion_of_keys() {
         let on_day_100 = |days: &[u64]| {
             let dates: Vec<_> = days.iter().copied().map(day).collect();
-            count_old(&dates, day(100).into())
+            count_expired_key_files(&dates, day(100).into())
         };
         assert_eq!(on_day_100(&[90, 92, 93, 100]), 2);
         assert_eq!(on_day_100(&[90, 95, 1, 100]), 1);
@@ -254,6 +254,6 @@ mod tests {
             earliest: day(100),
             latest: day(900),
         };
-        assert_eq!(count_old(&[day(90), day(99), day(900)], ahead), 1);
+        assert_eq!(count_expired_key_files(&[day(90), day(99), day(900)], ahead), 1);
     }
 }

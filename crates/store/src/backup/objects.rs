@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Whether a record only tracks the state of the S3 bucket. Backups that contain the objects leave such records out.
-pub(super) fn is_of_bucket(key: &Key) -> bool {
+pub(super) fn is_bucket_state_record(key: &Key) -> bool {
     PENDING_OBJECTS.has(key) || UNUSED_OBJECTS.has(key) || BUCKET_USAGE.has(key)
 }
 

@@ -23,7 +23,7 @@ use crate::{
     record::{self, Record},
 };
 
-const FILE: &str = "order";
+const ORDER_FILE: &str = "order";
 
 /// The file `order` keeps this many of the latest names even after their backups are deleted, because a copy of the directory
 /// may still have those backups.
@@ -92,7 +92,7 @@ impl BackupOrder {
     /// [`Self::damaged_file`].
     pub fn read(dir: &Path, now: Timestamp) -> Result<Self, BackupError> {
         let mut order = Self::unrecorded(dir, now);
-        let path = dir.join(FILE);
+        let path = dir.join(ORDER_FILE);
         let bytes = match fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(order),
             bytes => bytes.map_err(BackupError::io(&path))?,
@@ -119,7 +119,7 @@ impl BackupOrder {
     /// The path of the file `order`, if that file is damaged. All backups then count as unrecorded.
     #[must_use]
     pub fn damaged_file(&self) -> Option<PathBuf> {
-        self.is_damaged.then(|| self.dir.join(FILE))
+        self.is_damaged.then(|| self.dir.join(ORDER_FILE))
     }
 
     /// Whether this backup is listed in the file `order`.
@@ -151,7 +151,7 @@ impl BackupOrder {
         names.retain(|name| present.contains(name));
         names.extend(remembered);
 
-        let path = self.dir.join(FILE);
+        let path = self.dir.join(ORDER_FILE);
         let bytes = record::encode(&RecordedOrder(names))
             .map_err(|error| BackupError::unusable(&path, error.to_string()))?;
         disk::write_file(&path, 0o600, &bytes).map_err(BackupError::io(&path))

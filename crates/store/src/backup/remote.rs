@@ -11,9 +11,9 @@ use super::{
     restore::{read_records, require_empty},
 };
 use crate::{
-    apply::octets_of,
+    apply::write_size_bytes,
     engine::{Group, Write, remote::RemoteEngine, sequence},
-    format::newest_of,
+    format::current_equivalent_format,
     open::remote::restoring_key,
     rebuild::advance_counters,
 };
@@ -60,7 +60,7 @@ pub fn begin_remote_restore(
 ) -> Result<Restored, BackupError> {
     let backups = BackupDir::open_to_read(dir)?;
     let manifest = find(dir, name)?;
-    if newest_of(manifest.format).is_none() {
+    if current_equivalent_format(manifest.format).is_none() {
         return Err(BackupError::unusable(dir, CONVERT_FIRST));
     }
 
@@ -81,7 +81,7 @@ pub fn begin_remote_restore(
     let mut writes = Vec::new();
     let mut bytes = 0;
     let mut write = |(key, value): Write| {
-        bytes += octets_of((&key, &value));
+        bytes += write_size_bytes((&key, &value));
         writes.push((key, value));
         if bytes < GROUP_BYTES {
             return Ok(());

@@ -14,14 +14,14 @@ use super::{
     require_intact_order, segment,
 };
 use crate::{
-    apply::{MAX_WRITE_OCTETS, octets_of},
+    apply::{MAX_WRITE_OCTETS, write_size_bytes},
     blob::MasterKeySource,
     disk::{self, Lock},
     engine::{Engine, Group, StoreError, Write, fjall::FjallEngine, sequence},
-    format::{ENCRYPTED_FORMAT, FORMAT, FORMAT_3, SEALED_FORMAT, newest_of},
+    format::{ENCRYPTED_FORMAT, FORMAT, FORMAT_3, SEALED_FORMAT, current_equivalent_format},
     key::{
         Key,
-        encryption::{mark, sealed_mark},
+        encryption::{mark, sealed_marker_key},
     },
     layout::{Layout, OpenError},
     mark::Mark,
@@ -110,7 +110,7 @@ fn restore_wanted(
 ) -> Result<Restored, BackupError> {
     let backups = BackupDir::open_to_read(dir)?;
     let manifest = find(dir, name)?;
-    if manifest.format != FORMAT_3 && newest_of(manifest.format).is_none() {
+    if manifest.format != FORMAT_3 && current_equivalent_format(manifest.format).is_none() {
         return Err(BackupError::Open(OpenError::Format {
             path: dir.to_owned(),
             found: manifest.format,
@@ -180,7 +180,10 @@ pub(super) fn read_records(
     }
 
     // Segments contain no encryption keys, so add the keys that were saved beside the backup.
-    if matches!(newest_of(manifest.format), Some(ENCRYPTED_FORMAT | SEALED_FORMAT)) {
+    if matches!(
+        current_equivalent_format(manifest.format),
+        Some(ENCRYPTED_FORMAT | SEALED_FORMAT)
+    ) {
         for (key, value) in keys::restore(dir, manifest, found_mark.as_ref())? {
             write((key, Some(value)))?;
         }
@@ -304,7 +307,7 @@ impl NewStore {
     }
 
     pub(crate) fn write(&mut self, write: Write) -> Result<(), StoreError> {
-        self.octets += octets_of((&write.0, &write.1));
+        self.octets += write_size_bytes((&write.0, &write.1));
         self.writes.push(write);
         if self.octets >= MAX_WRITE_OCTETS / 2 {
             self.engine()?;
@@ -330,7 +333,7 @@ impl NewStore {
         self.writes.push(sequence::write(sequence));
         // One sync is enough: the engine syncs a journal before it begins the next one.
         self.engine.write(Group::new(self.writes, true))?;
-        let is_sealed = self.engine.get(&sealed_mark())?.is_some();
+        let is_sealed = self.engine.get(&sealed_marker_key())?.is_some();
         drop(self.engine);
 
         let Layout { dir, mark, .. } = &self.layout;

@@ -20,22 +20,22 @@ use crate::{
 const CHECKSUM_OCTETS: u64 = 32;
 const BUFFER_OCTETS: usize = 256 << 10;
 /// The size in bytes of the largest key or value that is read from a segment.
-const MAX_OCTETS: usize = 16 << 20;
+const MAX_KEY_OR_VALUE_BYTES: usize = 16 << 20;
 
 /// Wraps a reader or writer, and hashes and counts the bytes that pass through.
-struct Hashing<T> {
+struct HashingStream<T> {
     inner: T,
     hasher: blake3::Hasher,
 }
 
-impl<T> Hashing<T> {
+impl<T> HashingStream<T> {
     fn new(inner: T) -> Self {
         let hasher = blake3::Hasher::new();
         Self { inner, hasher }
     }
 }
 
-impl<T: io::Write> io::Write for Hashing<T> {
+impl<T: io::Write> io::Write for HashingStream<T> {
     fn write(&mut self, octets: &[u8]) -> io::Result<usize> {
         let written = self.inner.write(octets)?;
         let taken = octets
@@ -50,7 +50,7 @@ impl<T: io::Write> io::Write for Hashing<T> {
     }
 }
 
-impl<T: Read> Read for Hashing<T> {
+impl<T: Read> Read for HashingStream<T> {
     fn read(&mut self, octets: &mut [u8]) -> io::Result<usize> {
         let read = self.inner.read(octets)?;
         let filled = octets
@@ -63,7 +63,7 @@ impl<T: Read> Read for Hashing<T> {
 
 /// A segment that is being written.
 pub(super) struct SegmentWriter {
-    encoder: zstd::Encoder<'static, Hashing<BufWriter<NewFile>>>,
+    encoder: zstd::Encoder<'static, HashingStream<BufWriter<NewFile>>>,
 }
 
 impl SegmentWriter {
@@ -72,7 +72,7 @@ impl SegmentWriter {
             .map_or(Ok(()), |dir| disk::create_dir_all(dir, 0o700))?;
         let file = BufWriter::with_capacity(BUFFER_OCTETS, NewFile::create(path, 0o600)?);
         // Use the fast level 1, because message data is compressed already.
-        let encoder = zstd::Encoder::new(Hashing::new(file), 1)?;
+        let encoder = zstd::Encoder::new(HashingStream::new(file), 1)?;
         Ok(Self { encoder })
     }
 
@@ -81,7 +81,7 @@ impl SegmentWriter {
     }
 
     pub(super) fn finish(self, name: String) -> io::Result<Part> {
-        let Hashing { mut inner, hasher } = self.encoder.finish()?;
+        let HashingStream { mut inner, hasher } = self.encoder.finish()?;
         let checksum = *hasher.finalize().as_bytes();
         inner.write_all(&checksum)?;
         inner
@@ -97,7 +97,7 @@ impl SegmentWriter {
 }
 
 /// Reads the size and the stored checksum of a segment file, without reading its records; `None` if there is no such file.
-pub(super) fn read_description(path: &Path, name: &str) -> io::Result<Option<Part>> {
+pub(super) fn read_size_and_checksum(path: &Path, name: &str) -> io::Result<Option<Part>> {
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -128,12 +128,16 @@ pub(super) fn read(
         _ => BackupError::io(path)(error),
     };
     // Also check the checksum stored in the file, because the next backup relies on it when it reuses the segment.
-    if read_description(path, &part.name).map_err(damaged)?.as_ref() != Some(part) {
+    if read_size_and_checksum(path, &part.name)
+        .map_err(damaged)?
+        .as_ref()
+        != Some(part)
+    {
         return Err(BackupError::unusable(path, "damaged: size or checksum is wrong"));
     }
 
     let file = File::open(path).map_err(damaged)?;
-    let compressed = Hashing::new(file.take(part.octets - CHECKSUM_OCTETS));
+    let compressed = HashingStream::new(file.take(part.octets - CHECKSUM_OCTETS));
     let compressed = BufReader::with_capacity(BUFFER_OCTETS, compressed);
     let mut records = zstd::Decoder::with_buffer(compressed).map_err(damaged)?;
     while let Some(record) = read_record(&mut records).map_err(damaged)? {
@@ -178,7 +182,7 @@ pub(super) fn read_record(from: &mut impl Read) -> io::Result<Option<Write>> {
     }
 
     let space = Keyspace::ALL.get(usize::from(number)).copied();
-    let Some(space) = space.filter(|_| lengths.iter().all(|length| *length <= MAX_OCTETS)) else {
+    let Some(space) = space.filter(|_| lengths.iter().all(|length| *length <= MAX_KEY_OR_VALUE_BYTES)) else {
         return Err(ErrorKind::InvalidData.into());
     };
     let [key, value] = lengths;

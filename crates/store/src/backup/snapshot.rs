@@ -18,7 +18,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    BackupError, LEAVE_FREE, NewStore,
+    BackupError, MIN_FREE_DISK_BYTES, NewStore,
     restore::{CACHE_OCTETS, unfinished},
     segment::{read_record, write_record},
 };
@@ -298,7 +298,7 @@ impl SnapshotBuilder {
     fn write(&mut self, mut octets: &[u8]) -> Result<(), BackupError> {
         let failed = |error| BackupError::io(&self.layout.dir)(error);
         let stat = rustix::fs::statvfs(&self.layout.dir).map_err(|error| failed(error.into()))?;
-        if stat.f_bavail.saturating_mul(stat.f_frsize) < LEAVE_FREE {
+        if stat.f_bavail.saturating_mul(stat.f_frsize) < MIN_FREE_DISK_BYTES {
             let reason =
                 "no space for a new store beside the old one; free some, or delete the folder `store`";
             return Err(failed(io::Error::new(ErrorKind::StorageFull, reason)));

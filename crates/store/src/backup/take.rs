@@ -27,7 +27,7 @@ use crate::{
         blob::{BLOBS, CHUNKS},
         bucket::OBJECTS,
         directory::MAINTENANCE_JOBS,
-        encryption::{WRAPPED_KEYS, complete_mark},
+        encryption::{WRAPPED_KEYS, all_encrypted_marker_key},
         tenant::ONLY,
         tenant_of,
     },
@@ -70,19 +70,19 @@ impl From<Timestamp> for BackupTime {
 }
 
 /// A segment of ordinary records has this many records on average.
-const RECORDS_ON_AVERAGE: u32 = 4096;
+const AVERAGE_RECORDS_PER_SEGMENT: u32 = 4096;
 /// A segment of message data has this many chunks on average.
-const CHUNKS_ON_AVERAGE: u32 = 256;
+const AVERAGE_CHUNKS_PER_SEGMENT: u32 = 256;
 /// A segment of S3 objects has this many objects on average. When one of them is deleted, the next backup downloads all the
 /// others again.
-const OBJECTS_ON_AVERAGE: u32 = 32;
+const AVERAGE_OBJECTS_PER_SEGMENT: u32 = 32;
 /// The maximum number of records in one segment of a backup.
-const MAX_RECORDS: usize = 8192;
+const MAX_SEGMENT_RECORDS: usize = 8192;
 /// The most bytes of values that are held in memory for one segment.
-const MAX_OCTETS: usize = 4 << 20;
+const MAX_BUFFERED_VALUE_BYTES: usize = 4 << 20;
 
 /// How many records are fetched from a remote engine in one round trip.
-const KEYS_AT_ONCE: usize = 256;
+const KEYS_PER_ROUND_TRIP: usize = 256;
 
 impl Store {
     /// Takes a backup of everything that is committed at this moment; see [`take`].
@@ -114,7 +114,7 @@ impl Store {
         time: BackupTime,
         watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
     ) -> Result<Taken, BackupError> {
-        take_with(configuration, &self.snapshot(), self.bucket(), dir, time, watch)
+        take_with_configuration(configuration, &self.snapshot(), self.bucket(), dir, time, watch)
     }
 }
 
@@ -130,10 +130,10 @@ pub fn take(
     at: Timestamp,
     watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Taken, BackupError> {
-    take_with(None, view, bucket, dir, at.into(), watch)
+    take_with_configuration(None, view, bucket, dir, at.into(), watch)
 }
 
-fn take_with(
+fn take_with_configuration(
     configuration: Option<&BackupConfiguration>,
     view: &View,
     bucket: Option<&dyn Bucket>,
@@ -221,7 +221,10 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
     fn add_keyspace(&mut self, space: Keyspace) -> Result<(), BackupError> {
         let mut rest = self.view.keys(KeyRange::all(space));
         loop {
-            let keys: Vec<_> = rest.by_ref().take(KEYS_AT_ONCE).collect::<Result<_, _>>()?;
+            let keys: Vec<_> = rest
+                .by_ref()
+                .take(KEYS_PER_ROUND_TRIP)
+                .collect::<Result<_, _>>()?;
             if keys.is_empty() {
                 return Ok(());
             }
@@ -239,7 +242,7 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         // Some records are left out: a restored store must not continue the job that takes this backup, it gets its own state
         // of the bucket, and encryption keys are saved in a file of their own.
         if MAINTENANCE_JOBS.has(&key)
-            || (has_objects && objects::is_of_bucket(&key))
+            || (has_objects && objects::is_bucket_state_record(&key))
             || WRAPPED_KEYS.has(&key)
         {
             return Ok(());
@@ -255,9 +258,9 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         }
 
         let (average_length, value) = match &key {
-            key if CHUNKS.has(key) => (CHUNKS_ON_AVERAGE, None),
-            key if has_objects && OBJECTS.has(key) => (OBJECTS_ON_AVERAGE, None),
-            key => (RECORDS_ON_AVERAGE, Some(self.read(key)?)),
+            key if CHUNKS.has(key) => (AVERAGE_CHUNKS_PER_SEGMENT, None),
+            key if has_objects && OBJECTS.has(key) => (AVERAGE_OBJECTS_PER_SEGMENT, None),
+            key => (AVERAGE_RECORDS_PER_SEGMENT, Some(self.read(key)?)),
         };
 
         if let Some(newest) = self.newest_blobs.as_mut().filter(|_| BLOBS.has(&key))
@@ -271,7 +274,7 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         let is_border = crc32fast::hash(&key.bytes).is_multiple_of(average_length);
         self.octets += value.as_ref().map_or(0, Bytes::len);
         self.segment.push((key, value));
-        if is_border || self.octets >= MAX_OCTETS || self.segment.len() == MAX_RECORDS {
+        if is_border || self.octets >= MAX_BUFFERED_VALUE_BYTES || self.segment.len() == MAX_SEGMENT_RECORDS {
             return self.end_segment();
         }
         Ok(())
@@ -298,7 +301,7 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
 
         let name = hasher.finalize().to_hex().to_string();
         let path = self.target.segment(&name);
-        let part = match segment::read_description(&path, &name).map_err(BackupError::io(&path))? {
+        let part = match segment::read_size_and_checksum(&path, &name).map_err(BackupError::io(&path))? {
             Some(part) => {
                 self.progress.known += 1;
                 part
@@ -322,7 +325,7 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
 
         for tenant in tenants {
             hasher.update(&self.read(&WRAPPED_KEYS.named(tenant, ONLY))?);
-            hasher.update(&self.read(&complete_mark())?);
+            hasher.update(&self.read(&all_encrypted_marker_key())?);
         }
         Ok(())
     }

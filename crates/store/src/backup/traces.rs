@@ -7,7 +7,7 @@ use message::time::Timestamp;
 use super::{BackupError, BackupName, BackupOrder, END_OF_TIME, Manifest, entries, list};
 
 /// The folders in which each backup may have a file or folder with its name.
-const NAMED_FOLDERS: [&str; 3] = ["manifests", "configuration", "keys"];
+const PER_BACKUP_FOLDERS: [&str; 3] = ["manifests", "configuration", "keys"];
 
 /// A sign that a backup is missing from a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,7 +85,7 @@ impl fmt::Display for MissingBackup {
 /// The names of all backups for which the directory has a manifest, a configuration or keys, whether intact or not.
 pub(super) fn names_with_files(dir: &Path) -> Result<BTreeSet<BackupName>, BackupError> {
     let mut names = BTreeSet::new();
-    for folder in NAMED_FOLDERS {
+    for folder in PER_BACKUP_FOLDERS {
         let files = file_names(&dir.join(folder))?;
         names.extend(files.iter().filter_map(|file| BackupName::in_file_name(file)));
     }

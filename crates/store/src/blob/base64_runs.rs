@@ -21,7 +21,7 @@ use super::compression::{compress, decompress};
 const MIN_RUN_BYTES: usize = 1024;
 
 /// The line widths that can form a run. Mail clients write 60 to 76 characters, and SMTP allows 998 (RFC 5321 §4.5.3.1.6).
-const WIDTHS: std::ops::RangeInclusive<usize> = 32..=996;
+const BASE64_LINE_WIDTHS: std::ops::RangeInclusive<usize> = 32..=996;
 
 /// Lines are converted in blocks of about this size, which fit into the processor's L1 cache.
 const BLOCK_BYTES: usize = 4096;
@@ -143,7 +143,7 @@ fn run_beginning_with(line: &[u8]) -> Option<Run> {
     };
     let content = line.strip_suffix(line_end.bytes())?;
     let width = content.len();
-    if !WIDTHS.contains(&width) || !width.is_multiple_of(4) || !is_base64(content) {
+    if !BASE64_LINE_WIDTHS.contains(&width) || !width.is_multiple_of(4) || !is_base64(content) {
         return None;
     }
 
@@ -219,7 +219,7 @@ pub(super) fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
     let mut text_bytes = length;
     let mut decoded_bytes = 0;
     for run in &layout.runs {
-        if !WIDTHS.contains(&run.width) || !run.width.is_multiple_of(4) {
+        if !BASE64_LINE_WIDTHS.contains(&run.width) || !run.width.is_multiple_of(4) {
             return None;
         }
         text_bytes = text_bytes.checked_sub(run.lines.checked_mul(run.line_bytes())?)?;

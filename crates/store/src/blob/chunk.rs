@@ -9,7 +9,7 @@ use message::id::{BlobId, TenantId};
 
 use super::{
     BlobError, base64_runs,
-    cipher::{ADDED_OCTETS, AesKey, EncryptionError, random},
+    cipher::{AesKey, ENCRYPTION_OVERHEAD_BYTES, EncryptionError, random},
     compression::{compress, decompress},
     keyring::{KeyRecords, Keyring},
 };
@@ -22,7 +22,7 @@ const METHOD_ZSTD: u8 = 1;
 /// damaged.
 const METHOD_BASE64: u8 = 2;
 /// The bit that is set in the method byte of an encrypted chunk.
-const ENCRYPTED: u8 = 0x80;
+const ENCRYPTED_BIT: u8 = 0x80;
 const HEAD_OCTETS: usize = 10;
 const CHECKSUM_OFFSET: usize = 6;
 
@@ -74,8 +74,8 @@ pub(crate) fn encode(raw: &[u8], packing: Packing, cipher: Option<(&BlobCipher, 
 }
 
 /// Whether a stored chunk is intact, has content, and is not encrypted.
-pub(crate) fn is_clear(stored: &[u8]) -> bool {
-    stored.get(1).is_some_and(|method| method & ENCRYPTED == 0) && matches!(head(stored), Ok((_, 1..)))
+pub(crate) fn is_unencrypted(stored: &[u8]) -> bool {
+    stored.get(1).is_some_and(|method| method & ENCRYPTED_BIT == 0) && matches!(head(stored), Ok((_, 1..)))
 }
 
 /// Encrypts a stored chunk. A chunk that is already encrypted, or is damaged, is returned unchanged.
@@ -84,7 +84,10 @@ pub(crate) fn encrypt(
     tenant_key: AesKey,
     address: ChunkAddress,
 ) -> Result<Bytes, EncryptionError> {
-    let Some((method, length)) = head(stored).ok().filter(|(method, _)| method & ENCRYPTED == 0) else {
+    let Some((method, length)) = head(stored)
+        .ok()
+        .filter(|(method, _)| method & ENCRYPTED_BIT == 0)
+    else {
         return Ok(stored.clone());
     };
     let cipher = BlobCipher {
@@ -101,8 +104,12 @@ pub(crate) fn encrypt(
 
 /// Builds a stored chunk: the header, then the parts of `body`, which are encrypted if there is a cipher.
 fn assemble(method: u8, length: usize, body: &[&[u8]], cipher: Option<(&BlobCipher, ChunkAddress)>) -> Bytes {
-    let flag = if cipher.is_some() { ENCRYPTED } else { 0 };
-    let added = if cipher.is_some() { ADDED_OCTETS } else { 0 };
+    let flag = if cipher.is_some() { ENCRYPTED_BIT } else { 0 };
+    let added = if cipher.is_some() {
+        ENCRYPTION_OVERHEAD_BYTES
+    } else {
+        0
+    };
     let body_bytes: usize = body.iter().map(|part| part.len()).sum();
     // Allocate no spare capacity: the memtable keeps this allocation, but counts only its length.
     let mut stored = Vec::with_capacity(HEAD_OCTETS + body_bytes + added);
@@ -184,14 +191,14 @@ impl Keyring {
         let (method, length) = head(stored).map_err(damaged)?;
         let mut body = stored.slice(HEAD_OCTETS..);
 
-        if method & ENCRYPTED != 0 {
+        if method & ENCRYPTED_BIT != 0 {
             let key = self.tenant_key(records, tenant)?.of_blob(id);
             // The checksum is right, so a failure to decrypt means a wrong key, not damage.
             let plain = key.decrypt(&authenticated_data(stored, address), &body);
             body = plain.ok_or(EncryptionError::NoTenantKey(tenant))?.into();
         }
 
-        let raw = match method & !ENCRYPTED {
+        let raw = match method & !ENCRYPTED_BIT {
             METHOD_STORED => Some(body),
             METHOD_ZSTD => decompress(&body, length).map(Bytes::from),
             METHOD_BASE64 => base64_runs::unpack(&body, length).map(Bytes::from),

@@ -11,7 +11,7 @@ use message::id::{BlobId, TenantId};
 use crate::engine::StoreError;
 
 /// The bytes that encryption adds to the plain text: the nonce and the authentication tag.
-pub(crate) const ADDED_OCTETS: usize = NONCE_LEN + 16;
+pub(crate) const ENCRYPTION_OVERHEAD_BYTES: usize = NONCE_LEN + 16;
 
 /// Why chunks cannot be encrypted or decrypted. None of these errors means damage: the chunks can be read once the key is back.
 #[derive(Clone, Debug, thiserror::Error)]

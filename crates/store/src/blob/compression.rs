@@ -8,8 +8,8 @@ use zstd::{
 
 /// Data shorter than this is not compressed, because the saving would not be worth the work.
 pub(super) const MIN_COMPRESSED_BYTES: usize = 512;
-/// Compression must save at least 1/`MIN_SAVING_PART` of the size. A smaller saving is not worth decompressing at each read.
-const MIN_SAVING_PART: usize = 16;
+/// Compression must save at least 1/`MIN_SAVING_DIVISOR` of the size. A smaller saving is not worth decompressing at each read.
+const MIN_SAVING_DIVISOR: usize = 16;
 
 // Pools of idle zstd contexts. A compression context takes half a megabyte, so it is reused. All threads share the pools,
 // because few threads compress at the same time.
@@ -28,7 +28,7 @@ pub(super) fn compress(raw: &[u8], level: i32) -> Option<Vec<u8>> {
 
     // The buffer has only the size that is still worthwhile. zstd fails when the buffer is full, which then means that the
     // saving is too small.
-    let limit = raw.len() - raw.len() / MIN_SAVING_PART;
+    let limit = raw.len() - raw.len() / MIN_SAVING_DIVISOR;
     let mut packed = Vec::with_capacity(limit);
     let result = compressor.compress_to_buffer(raw, &mut packed);
     // A failed call leaves the zstd frame open, and the next user could then not set the compression level.

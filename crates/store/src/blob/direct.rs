@@ -13,7 +13,7 @@ use message::id::{BlobId, Id, TenantId};
 use super::{BlobError, BucketError, LoadedObject, PendingBlob, SealedBlob, chunk, is_encrypted};
 use crate::{
     command::{Batch, Command, MAX_BATCH, Offload, Save},
-    key::encryption::sealed_mark,
+    key::encryption::sealed_marker_key,
     record::{
         blob::BlobRow,
         bucket::{CHUNKS_PER_OBJECT, ObjectName},
@@ -27,7 +27,12 @@ type NewId<'f> = dyn Fn() -> Id + Sync + 'f;
 
 impl Core {
     /// Gives up the direct upload of a blob, and writes its held chunks to the store.
-    pub(super) async fn spill(&self, tenant: TenantId, id: BlobId, reason: &str) -> Result<(), BlobError> {
+    pub(super) async fn write_held_chunks_to_store(
+        &self,
+        tenant: TenantId,
+        id: BlobId,
+        reason: &str,
+    ) -> Result<(), BlobError> {
         if let Some(bucket) = self.bucket.get() {
             bucket.note_fallback(reason);
         }
@@ -62,7 +67,11 @@ impl Store {
 
         let uploaded = Box::pin(self.upload_held(tenant, &blob.sealed, chunks, command, new_id)).await;
         if let Err(reason) = uploaded {
-            Box::pin(self.core().spill(tenant, id, &reason.to_string())).await?;
+            Box::pin(
+                self.core()
+                    .write_held_chunks_to_store(tenant, id, &reason.to_string()),
+            )
+            .await?;
         }
         Ok(())
     }
@@ -83,13 +92,13 @@ impl Store {
         // Besides setting the upload marker, the first command routes the batch to the shard that has the tenant's pending
         // objects.
         let mut commands = vec![Command::Save(Save::upload_mark(tenant, sealed.blob.id))];
-        if chunk::is_clear(&sealed.last_chunk) {
+        if chunk::is_unencrypted(&sealed.last_chunk) {
             if is_encrypted(&|key| self.core().key_record(key)).map_err(BlobError::from)? {
                 return Err(Fallback::EncryptionBegan);
             }
             // Encryption may also be turned on during the upload, and its pass over old data would miss these plain-text
             // objects. So the batch is rejected in that case.
-            commands.push(Command::Save(Save::require_absent(sealed_mark())));
+            commands.push(Command::Save(Save::require_absent(sealed_marker_key())));
         }
         match command.clone() {
             Command::Batch(Batch(own)) => commands.extend(own),

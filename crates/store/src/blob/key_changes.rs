@@ -35,14 +35,17 @@ impl View {
             save_wrapped_key(root, SYSTEM_TENANT, MASTER, self.keyring.master()?, now)?,
             save_wrapped_key(root, SYSTEM_TENANT, RECOVERY, AesKey::of_secret(&recovery), now)?,
         ];
-        let commands = saves.into_iter().map(unless_present).collect::<Result<_, _>>()?;
+        let commands = saves
+            .into_iter()
+            .map(save_unless_present)
+            .collect::<Result<_, _>>()?;
         Ok((Command::Batch(Batch(commands)), recovery))
     }
 
     /// Makes the command that encrypts all records written after it. That command must follow the command from
     /// [`Self::begin_encryption`], in the same batch or later.
     pub fn begin_sealing(now: Timestamp) -> Result<Command, EncryptionError> {
-        set_mark(SEALED, now)
+        build_encryption_marker_command(SEALED, now)
     }
 
     /// Makes a new recovery key, and the command that puts it in place of the old key.
@@ -69,9 +72,12 @@ impl View {
 }
 
 /// Makes the command that sets an encryption marker. The command is rejected if the store has that marker already.
-pub(crate) fn set_mark(name: &str, since: Timestamp) -> Result<Command, EncryptionError> {
+pub(crate) fn build_encryption_marker_command(
+    name: &str,
+    since: Timestamp,
+) -> Result<Command, EncryptionError> {
     let save = Save::new(&ENCRYPTION_MARKS, SYSTEM_TENANT, name, &EncryptionMark { since });
-    unless_present(save.map_err(impossible)?)
+    save_unless_present(save.map_err(impossible)?)
 }
 
 /// Makes the proposal that gives a tenant a random encryption key. It is rejected if the tenant has a key already.
@@ -80,7 +86,7 @@ pub(crate) fn new_tenant_key(
     tenant: TenantId,
     now: Timestamp,
 ) -> Result<Proposal, EncryptionError> {
-    let command = unless_present(save_wrapped_key(AesKey(random()?), tenant, ONLY, root, now)?)?;
+    let command = save_unless_present(save_wrapped_key(AesKey(random()?), tenant, ONLY, root, now)?)?;
     Ok(Proposal::new(CommandId::from_bytes(random()?), now, command))
 }
 
@@ -102,7 +108,7 @@ fn save_wrapped_key(
     Save::new(&WRAPPED_KEYS, tenant, name, &wrapped).map_err(impossible)
 }
 
-fn unless_present(save: Save) -> Result<Command, EncryptionError> {
+fn save_unless_present(save: Save) -> Result<Command, EncryptionError> {
     save.replacing::<EncryptionMark>(None)
         .map(Command::Save)
         .map_err(impossible)

@@ -19,7 +19,7 @@ use crate::{
     engine::{Engine, Group, StoreError, Write},
     key::{
         Key, SYSTEM_TENANT,
-        encryption::{ENCRYPTION_MARKS, MASTER, RECOVERY, WRAPPED_KEYS, mark, sealed_mark},
+        encryption::{ENCRYPTION_MARKS, MASTER, RECOVERY, WRAPPED_KEYS, mark, sealed_marker_key},
         tenant::ONLY,
     },
     record::{self, encryption::WrappedKey},
@@ -64,7 +64,7 @@ pub(crate) fn is_key_record(key: &Key) -> bool {
 /// off.
 pub(crate) fn is_encrypted(records: KeyRecords<'_>) -> Result<bool, StoreError> {
     Ok(records(&mark())?.is_some()
-        || records(&sealed_mark())?.is_some()
+        || records(&sealed_marker_key())?.is_some()
         || records(&WRAPPED_KEYS.named(SYSTEM_TENANT, MASTER))?.is_some())
 }
 

@@ -178,7 +178,7 @@ impl BlobWriter {
         if self.is_direct && !self.core.held.push(self.tenant, self.id, &stored) {
             self.is_direct = false;
             let reason = "the memory for direct uploads is used up";
-            Box::pin(self.core.spill(self.tenant, self.id, reason)).await?;
+            Box::pin(self.core.write_held_chunks_to_store(self.tenant, self.id, reason)).await?;
         }
         if !self.is_direct {
             self.core

@@ -39,7 +39,7 @@ use crate::{
 };
 
 /// How many mailboxes an account may be created with.
-const MAX_FIRST_MAILBOXES: usize = 100;
+const MAX_INITIAL_MAILBOXES: usize = 100;
 
 /// Creates an account with its mailboxes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -104,7 +104,7 @@ impl CreateAccount {
     }
 
     fn check_mailboxes(&self) -> Result<(), Rejected> {
-        check_limit("mailboxes", self.mailboxes.len(), MAX_FIRST_MAILBOXES)?;
+        check_limit("mailboxes", self.mailboxes.len(), MAX_INITIAL_MAILBOXES)?;
         if !self.mailboxes.iter().any(|mailbox| mailbox.name.is_inbox()) {
             return Err(Rejected::NotPermitted("an account needs an INBOX"));
         }

@@ -268,7 +268,7 @@ impl Sweep {
             }
             SweepRows::Trail(steps) => {
                 for &step in steps {
-                    if self.is_old(step.message, tx)? {
+                    if self.is_history_expired(step.message, tx)? {
                         tx.delete(step.key(self.tenant));
                     }
                 }
@@ -291,7 +291,7 @@ impl Sweep {
     }
 
     /// Whether a message arrived before `self.before` and has left the spool.
-    fn is_old(&self, message: MessageId, tx: &Transaction<'_>) -> Result<bool, Rejected> {
+    fn is_history_expired(&self, message: MessageId, tx: &Transaction<'_>) -> Result<bool, Rejected> {
         Ok(message.id().timestamp() < self.before && !tx.exists(&message_key(self.tenant, message))?)
     }
 

@@ -31,7 +31,7 @@ pub const TOO_MANY_NEW: &str = marks::TOO_MANY_NEW;
 /// How many address digests each of an account's 256 records holds. The oldest digest is dropped first.
 const DIGESTS_PER_RECORD: usize = 16;
 /// How many recipients of one message are remembered, so that a mass mailing does not displace all other correspondents.
-const MAX_REMEMBERED: usize = 20;
+const MAX_REMEMBERED_RECIPIENTS: usize = 20;
 
 fn record_key(tenant: TenantId, account: AccountId, number: u8) -> Key {
     CORRESPONDENTS.named(tenant, &format!("{account}/{number:02x}"))
@@ -60,7 +60,7 @@ pub(super) fn remember(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<()
 
     let recipients = spooled.recipients.iter();
     let others = recipients.filter(|to| !matches!(to.route, Route::Local(_) | Route::Discard));
-    for to in others.take(MAX_REMEMBERED) {
+    for to in others.take(MAX_REMEMBERED_RECIPIENTS) {
         let (key, digest) = locate(spooled.tenant, account, &to.address);
         let Correspondents(mut digests) = tx.find_undamaged(&key)?.unwrap_or_default();
         if !digests.contains(&digest) {

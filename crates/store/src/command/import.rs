@@ -26,7 +26,8 @@ use crate::{
     record::{
         blob::BlobRow,
         mailbox::{
-            Flags, Keywords, MailboxMessage, MessageSummary, Parsed, Rights, SystemFlags, Uid, own_thread,
+            Flags, Keywords, MailboxMessage, MessageSummary, Parsed, Rights, SystemFlags, Uid,
+            derive_thread_id,
         },
         state::{AccountState, Limits, TenantState},
     },
@@ -101,7 +102,7 @@ impl NewMessage {
             flags: self.flags.clone(),
             internal_date: self.internal_date,
             document: None,
-            thread: self.thread.unwrap_or(own_thread(message)),
+            thread: self.thread.unwrap_or(derive_thread_id(message)),
             summary: MessageSummary {
                 prefix: Bytes::new(),
                 parsed: self.parsed,
@@ -213,7 +214,7 @@ impl CopyMessages {
             if self.remove {
                 expunge(*from, uids.iter().map(|(original, _)| *original).collect(), tx)?;
             } else if is_same_account {
-                check_own_copies(to, &blobs, tx)?;
+                check_quota_for_own_copies(to, &blobs, tx)?;
             } else {
                 check_tenant_quota(to.tenant, tx)?;
             }
@@ -245,7 +246,11 @@ impl CopyMessages {
 
 /// Checks the quota for copies within one account, which may use up to twice the quotas of account and tenant. Above that, as
 /// after a quota was lowered, only the first copy of each message is allowed.
-fn check_own_copies(to: &MailboxKey, blobs: &[BlobId], tx: &Transaction<'_>) -> Result<(), Rejected> {
+fn check_quota_for_own_copies(
+    to: &MailboxKey,
+    blobs: &[BlobId],
+    tx: &Transaction<'_>,
+) -> Result<(), Rejected> {
     let account: AccountState = tx.get(&account_state(to.tenant, to.account), Rejected::NoSuchAccount)?;
     let tenant: TenantState = tx.get(&tenant_state(to.tenant), Rejected::NoSuchTenant)?;
     let whose = if !double_limits(account.limits).allow(account.usage) {

@@ -139,7 +139,7 @@ impl RemoveItem {
             return Err(CHANGED_CONCURRENTLY);
         }
 
-        open.note_removal(&item, tx)?;
+        open.record_item_removal(&item, tx)?;
         open.release_content(&item, tx)?;
         open.save(tx)?;
         Ok(Outcome::Done)
@@ -170,7 +170,7 @@ impl MoveItem {
 
         let mut open = OpenCollection::new(&self.from, tx)?;
         let mut item = open.take(self.item, tx)?;
-        open.note_removal(&item, tx)?;
+        open.record_item_removal(&item, tx)?;
 
         if self.to != self.from {
             if item.children > 0 {
@@ -301,7 +301,7 @@ impl OpenCollection {
         tx.put(self.key.item(parent), &folder)
     }
 
-    fn note_removal(&mut self, item: &Item, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+    fn record_item_removal(&mut self, item: &Item, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
         let removed = RemovedItem {
             id: item.id,
             parent: item.parent,

@@ -10,7 +10,7 @@ use crate::{
     apply::{Outcome, Rejected, Transaction},
     key::{
         Key, blob, bucket,
-        encryption::{complete_mark, sealed_mark},
+        encryption::{all_encrypted_marker_key, sealed_marker_key},
     },
     record::{
         bucket::{BucketUsage, ObjectName, StoredObject},
@@ -54,9 +54,9 @@ impl Offload {
 /// Whether an object may contain unencrypted chunks, because the store is sealed but was not completely encrypted when the
 /// upload began.
 fn may_be_unencrypted(object: &StoredObject, tx: &Transaction<'_>) -> Result<bool, Rejected> {
-    Ok(match tx.find::<EncryptionMark>(&complete_mark())? {
+    Ok(match tx.find::<EncryptionMark>(&all_encrypted_marker_key())? {
         Some(complete) => object.name.upload.timestamp() < complete.since,
-        None => tx.exists(&sealed_mark())?,
+        None => tx.exists(&sealed_marker_key())?,
     })
 }
 

@@ -93,7 +93,7 @@ impl SetAcl {
         check_limit("accounts with rights", acl.0.len(), MAX_GRANTEES)?;
 
         tx.put(key.acl(), &acl)?;
-        index_shared(key, self.grantee, rights != Rights::NONE, tx)?;
+        update_shared_mailbox_index(key, self.grantee, rights != Rights::NONE, tx)?;
         let account = key.account;
         tx.notify(Change::MailboxList { tenant, account });
         Ok(Outcome::Done)
@@ -113,7 +113,7 @@ pub(super) fn inherit_acl(
         return Ok(());
     }
     for &grantee in acl.0.keys() {
-        index_shared(key, grantee, true, tx)?;
+        update_shared_mailbox_index(key, grantee, true, tx)?;
     }
     tx.put(key.acl(), &acl)
 }
@@ -130,7 +130,7 @@ fn read_acl(key: &MailboxKey, tx: &Transaction<'_>) -> Result<Acl, Rejected> {
 }
 
 /// Adds a mailbox to an account's index of mailboxes that are shared with it, or removes the mailbox from that index.
-fn index_shared(
+fn update_shared_mailbox_index(
     key: &MailboxKey,
     account: AccountId,
     is_shared: bool,

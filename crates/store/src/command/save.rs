@@ -8,10 +8,10 @@ use crate::{
     apply::{Change, Outcome, Rejected, Transaction, check_limit},
     key::{
         Key, Table,
-        access::is_of_access,
+        access::is_access_key,
         blob,
         jmap::JMAP_SUBSCRIPTIONS,
-        people::{deleted_account, is_of_policy, profile},
+        people::{deleted_account, is_policy_key, profile},
         tenant_of,
         trail::TrailKey,
     },
@@ -181,7 +181,7 @@ impl Save {
             return Ok(Outcome::Done);
         }
 
-        if is_of_access(&self.key) || is_of_policy(&self.key) {
+        if is_access_key(&self.key) || is_policy_key(&self.key) {
             tx.notify(Change::Access(self.key.clone()));
         } else if JMAP_SUBSCRIPTIONS.has(&self.key) {
             tx.notify(Change::Subscriptions(self.key.clone()));

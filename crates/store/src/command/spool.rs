@@ -32,7 +32,7 @@ use crate::{
         },
         trail::{
             Headline, MAX_ACTOR_OCTETS, MAX_TRAIL_RECIPIENTS, TrailEvent, TrailRecipient, TrailStep,
-            without_id,
+            replace_id_by_placeholder,
         },
     },
 };
@@ -102,7 +102,7 @@ impl Spooled {
         SpoolMessage {
             reverse_path: self.reverse_path.clone(),
             body: self.body,
-            other_blob: self.blob.other_than(self.message),
+            other_blob: self.blob.id_if_different_from(self.message),
             octets: self.blob.octets,
             arrived: self.arrival.at,
             login: self.arrival.login,
@@ -271,14 +271,14 @@ impl Accept {
             at,
             command: None,
             headline: self.headline.clone(),
-            actor: without_id(&self.actor, spooled.arrival.connection.map(ConnectionId::id)),
+            actor: replace_id_by_placeholder(&self.actor, spooled.arrival.connection.map(ConnectionId::id)),
             event: TrailEvent::Accepted {
                 arrival: Box::new(spooled.arrival.clone()),
                 reverse_path: spooled.reverse_path.clone(),
                 options: Box::new(spooled.options.clone()),
                 recipients: named.collect(),
                 octets: blob.octets,
-                reply: without_id(&self.reply, Some(message.id())),
+                reply: replace_id_by_placeholder(&self.reply, Some(message.id())),
             },
         };
 

@@ -19,9 +19,9 @@ use crate::{
 };
 
 /// How many ancestors' Message-IDs are looked up for one message. This bounds the reads that a sender can cause.
-const MAX_READ_IDS: usize = 32;
+const MAX_MESSAGE_IDS_READ: usize = 32;
 /// How many new Message-IDs are recorded for one message. This bounds the writes that a sender can cause.
-const MAX_WRITTEN_IDS: usize = 12;
+const MAX_MESSAGE_IDS_WRITTEN: usize = 12;
 /// The longest chain of thread merges that a command follows to find a thread's root.
 const MAX_FOLLOWED_MERGES: usize = 16;
 
@@ -55,7 +55,7 @@ pub(super) fn join(
         begun: modseq,
         id: suggested,
     });
-    for key in new_keys.into_iter().take(MAX_WRITTEN_IDS) {
+    for key in new_keys.into_iter().take(MAX_MESSAGE_IDS_WRITTEN) {
         tx.put(key, &thread)?;
     }
 
@@ -81,7 +81,9 @@ fn hash_message_ids(summary: &[u8], suggested: ThreadId) -> Vec<ThreadId> {
         .iter()
         .chain(ids.references.first())
         .chain(ids.references.iter().rev());
-    let ancestors = ancestors.take(MAX_READ_IDS).map(|id| ThreadId::of_message_id(id));
+    let ancestors = ancestors
+        .take(MAX_MESSAGE_IDS_READ)
+        .map(|id| ThreadId::of_message_id(id));
     let mut hashes = Vec::from_iter(ids.own.as_deref().map(ThreadId::of_message_id));
     for hash in [suggested].into_iter().chain(ancestors) {
         if !hashes.contains(&hash) {

@@ -7,7 +7,7 @@ use crate::{
     apply::{Rejected, Writes},
     blob::{chunk, cipher::AesKey, key_changes::new_tenant_key},
     key::{Key, blob::CHUNKS, bucket::OBJECTS, encryption::WRAPPED_KEYS, tenant::ONLY},
-    sealing::{is_exposed, unreadable},
+    sealing::{needs_encryption, unreadable},
 };
 
 impl Batch<'_> {
@@ -35,7 +35,7 @@ impl Batch<'_> {
                 && let Some((tenant, (blob, _))) = OBJECTS.parse(&key.bytes)
             {
                 self.ensure_tenant_key(tenant, blob)?;
-            } else if is_exposed(key, &stored) {
+            } else if needs_encryption(key, &stored) {
                 writes.insert(key.clone(), Some(stored));
             }
         }
@@ -58,7 +58,7 @@ impl Batch<'_> {
         for (key, value) in writes {
             if let Some(stored) = value
                 && CHUNKS.has(key)
-                && chunk::is_clear(stored)
+                && chunk::is_unencrypted(stored)
                 && let Some((tenant, (blob, number))) = CHUNKS.parse(&key.bytes)
             {
                 let tenant_key = self.ensure_tenant_key(tenant, blob)?;

@@ -16,7 +16,7 @@ use crate::{
 
 /// The maximum number of dry runs for one batch. A fetched record may refer to further records, which the next dry run finds.
 /// Longer chains of references are read one key at a time.
-const MAX_TRIALS: usize = 8;
+const MAX_DRY_RUNS: usize = 8;
 
 /// Fills a cache with the records that `tasks` will read. A failure is ignored here, because the real reads of the tasks try
 /// again.
@@ -33,7 +33,7 @@ pub(crate) fn load_for<'t>(
         }
     }
 
-    for _ in 0..MAX_TRIALS {
+    for _ in 0..MAX_DRY_RUNS {
         let trials: Vec<_> = proposals
             .drain(..)
             .map(|proposal| (proposal, uncached_keys(core, cached, proposal)))

@@ -47,30 +47,30 @@ const ROWS_MEMTABLE_OCTETS: u64 = 8 << 20;
 const BLOB_MEMTABLE_OCTETS: u64 = 8 << 20;
 /// The keyspaces whose large values are stored in value files, apart from their keys, each with the size in bytes from which a
 /// value counts as large. This keeps compactions from copying message data and summaries.
-const SEPARATED: [(Keyspace, u32); 2] = [(Keyspace::Blob, 1024), (Keyspace::Summary, 256)];
+const VALUE_FILE_THRESHOLDS: [(Keyspace, u32); 2] = [(Keyspace::Blob, 1024), (Keyspace::Summary, 256)];
 /// The number of flushed tables that triggers a compaction. fjall merges these tables with all tables of the next level that
 /// lie between their first and last key. That is nearly the whole level, because records of several kinds, tenants and
 /// mailboxes grow side by side. So the next level must be small: it grows to this same number of tables of the target size.
 /// With fjall's defaults, the cost of storing a message rises with the number of stored messages (`examples/growth.rs`).
-const MERGED_TABLES: u8 = 8;
+const COMPACTION_TRIGGER_TABLES: u8 = 8;
 /// The target size of fjall's tables, in bytes. fjall merges a table of a lower level only if that table is at most 50 times
 /// this size, and reclaiming space leaves tables of 64 MB.
 const TABLE_OCTETS: u64 = 2 << 20;
 /// The fraction of garbage at which fjall would copy the live values out of a value file. A fraction above 1 turns that off;
 /// the module `relocate` does the copying instead.
-const STALENESS: f32 = 2.0;
+const VALUE_FILE_STALENESS_THRESHOLD: f32 = 2.0;
 
 /// fjall blocks writers when a keyspace has this many sealed memtables, until its worker thread has flushed one.
-const HALT_SEALED: usize = 4;
+const WRITE_STALL_SEALED_MEMTABLES: usize = 4;
 /// fjall blocks writers when a keyspace has this many runs of tables in its first level, until its worker thread has merged
 /// them.
-const HALT_RUNS: usize = 30;
+const WRITE_STALL_TABLE_RUNS: usize = 30;
 
 /// Fewer tombstones than this are not worth a compaction: skipping them takes only some milliseconds.
 const MIN_TOMBSTONES: u64 = 10_000;
 
 /// The interval at which a waiting thread checks whether a flush has ended.
-const FLUSH_CHECK: Duration = Duration::from_millis(5);
+const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The [`Engine`] that stores records on the local disk, in a fjall database.
 pub struct FjallEngine {
@@ -94,7 +94,7 @@ enum Worker {
 }
 
 /// A [`Relocation`] for each keyspace that stores large values in value files.
-type Relocations = [(Keyspace, Arc<Relocation>); SEPARATED.len()];
+type Relocations = [(Keyspace, Arc<Relocation>); VALUE_FILE_THRESHOLDS.len()];
 
 impl FjallEngine {
     /// Opens or creates a database, and replays its journals.
@@ -110,7 +110,7 @@ impl FjallEngine {
             Worker::Running => WORKER_THREADS,
             Worker::Paused => 0,
         };
-        let relocations: Relocations = SEPARATED.map(|(space, _)| (space, Arc::default()));
+        let relocations: Relocations = VALUE_FILE_THRESHOLDS.map(|(space, _)| (space, Arc::default()));
         let filtered = relocations.clone();
         let filters = move |name: &str| {
             let (_, relocation) = filtered.iter().find(|(space, _)| space.name() == name)?;
@@ -166,7 +166,7 @@ impl FjallEngine {
             return Err(error);
         }
 
-        self.backpressure.count_requests(&self.keyspaces);
+        self.backpressure.count_rotation_requests(&self.keyspaces);
         Ok(())
     }
 
@@ -180,8 +180,8 @@ impl FjallEngine {
     /// Whether a write would block for ever, because fjall would make it wait for a worker thread that is paused.
     fn would_wait_for_ever(&self) -> bool {
         let halts = |space| {
-            self.keyspaces.sealed_memtables(space) >= HALT_SEALED
-                || self.keyspaces.of(space).tree.l0_run_count() >= HALT_RUNS
+            self.keyspaces.sealed_memtables(space) >= WRITE_STALL_SEALED_MEMTABLES
+                || self.keyspaces.of(space).tree.l0_run_count() >= WRITE_STALL_TABLE_RUNS
         };
         self.worker == Worker::Paused && Keyspace::ALL.into_iter().any(halts)
     }
@@ -193,11 +193,14 @@ impl FjallEngine {
 
     /// Writes the memtable of a keyspace to a table, and waits until the table is written.
     fn flush_keyspace(&self, space: Keyspace) -> Result<(), StoreError> {
-        self.keyspaces.of(space).rotate_memtable().map_err(uncompacted)?;
+        self.keyspaces
+            .of(space)
+            .rotate_memtable()
+            .map_err(compaction_error)?;
         while self.keyspaces.sealed_memtables(space) > 0 {
             // Poll instead of using fjall's own wait, which never returns if the database has failed.
-            self.check().map_err(uncompacted)?;
-            std::thread::sleep(FLUSH_CHECK);
+            self.check().map_err(compaction_error)?;
+            std::thread::sleep(FLUSH_POLL_INTERVAL);
         }
         Ok(())
     }
@@ -261,7 +264,7 @@ impl Engine for FjallEngine {
     fn compact(&self, space: Keyspace, room: u64) -> Result<(), StoreError> {
         self.flush_keyspace(space)?;
         self.keyspaces.room_beside_tables(space, room)?;
-        self.keyspaces.of(space).major_compact().map_err(uncompacted)
+        self.keyspaces.of(space).major_compact().map_err(compaction_error)
     }
 
     fn flush(&self) -> Result<(), StoreError> {
@@ -324,7 +327,7 @@ impl FjallEngine {
         }
 
         relocation.begin(&keyspace.tree, files.clone());
-        let compacted = keyspace.major_compact().map_err(uncompacted);
+        let compacted = keyspace.major_compact().map_err(compaction_error);
         relocation.end(files, compacted.is_ok());
         compacted.map(|()| true)
     }
@@ -343,7 +346,7 @@ fn is_full(error: &fjall::Error) -> bool {
     }
 }
 
-fn no_room(space: Keyspace, needed: u64, room: u64) -> StoreError {
+fn no_room_error(space: Keyspace, needed: u64, room: u64) -> StoreError {
     StoreError::Uncompacted(format!(
         "keyspace {} needs {needed} free octets, and may use {room}: free some disk space",
         space.name()
@@ -372,7 +375,7 @@ impl Keyspaces {
         let values = keyspace.tree.current_version().blob_files.on_disk_size();
         let tables = keyspace.disk_space().saturating_sub(values);
         room.checked_sub(tables)
-            .ok_or_else(|| no_room(space, tables, room))
+            .ok_or_else(|| no_room_error(space, tables, room))
     }
 
     /// The size in bytes of the memtable that currently takes the keyspace's writes.
@@ -406,15 +409,15 @@ const fn memtable_octets(space: Keyspace) -> u64 {
 /// The fjall options with which a keyspace is created.
 fn options(space: Keyspace) -> KeyspaceCreateOptions {
     let levels = Leveled::default()
-        .with_l0_threshold(MERGED_TABLES)
+        .with_l0_threshold(COMPACTION_TRIGGER_TABLES)
         .with_table_target_size(TABLE_OCTETS);
-    let separated = SEPARATED
+    let separated = VALUE_FILE_THRESHOLDS
         .iter()
         .find(|(own, _)| *own == space)
         .map(|(_, octets)| {
             KvSeparationOptions::default()
                 .separation_threshold(*octets)
-                .staleness_threshold(STALENESS)
+                .staleness_threshold(VALUE_FILE_STALENESS_THRESHOLD)
         });
 
     let plain = KeyspaceCreateOptions::default()
@@ -438,7 +441,7 @@ fn poisoned(error: fjall::Error) -> StoreError {
     StoreError::Poisoned(error.to_string())
 }
 
-fn uncompacted(error: fjall::Error) -> StoreError {
+fn compaction_error(error: fjall::Error) -> StoreError {
     StoreError::Uncompacted(match error {
         fjall::Error::Poisoned => "a write to the disk has failed: check its free space".to_owned(),
         error => error.to_string(),

@@ -23,7 +23,7 @@ tables! {
 }
 
 /// Returns the tables that the directory summarises in memory, to decide who may log in and whether a credential is still valid.
-pub(crate) fn validity_tables() -> [TableId; 7] {
+pub(crate) fn credential_validity_tables() -> [TableId; 7] {
     [
         *ACCESS_EPOCHS,
         *PASSKEYS,
@@ -35,10 +35,10 @@ pub(crate) fn validity_tables() -> [TableId; 7] {
     ]
 }
 
-/// Whether a key belongs to a role, token, session or second factor, or to one of the [`validity_tables`].
-pub(crate) fn is_of_access(key: &Key) -> bool {
+/// Whether a key belongs to a role, token, session or second factor, or to one of the [`credential_validity_tables`].
+pub(crate) fn is_access_key(key: &Key) -> bool {
     CREDENTIALS.has(key)
         || ROLES.has(key)
         || SECOND_FACTORS.has(key)
-        || validity_tables().iter().any(|table| table.has(key))
+        || credential_validity_tables().iter().any(|table| table.has(key))
 }

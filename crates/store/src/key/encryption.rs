@@ -26,10 +26,10 @@ pub fn mark() -> Key {
     ENCRYPTION_MARKS.named(SYSTEM_TENANT, ONLY)
 }
 
-pub(crate) fn sealed_mark() -> Key {
+pub(crate) fn sealed_marker_key() -> Key {
     ENCRYPTION_MARKS.named(SYSTEM_TENANT, SEALED)
 }
 
-pub(crate) fn complete_mark() -> Key {
+pub(crate) fn all_encrypted_marker_key() -> Key {
     ENCRYPTION_MARKS.named(SYSTEM_TENANT, COMPLETE)
 }

@@ -48,7 +48,7 @@ pub fn own_seen(tenant: TenantId, group: AccountId, reader: AccountId) -> Key {
 }
 
 /// Whether a key belongs to a rule that is cached in memory for sessions, so that a change of the rule must be published.
-pub(crate) fn is_of_policy(key: &Key) -> bool {
+pub(crate) fn is_policy_key(key: &Key) -> bool {
     ALIAS_DOMAINS.has(key)
         || SENDER_RULES.has(key)
         || GLOBAL_SCRIPTS.has(key)

@@ -35,6 +35,6 @@ impl<R> ThreadTable<R> {
     }
 }
 
-pub(crate) fn is_of_threads(key: &Key) -> bool {
+pub(crate) fn is_thread_table_key(key: &Key) -> bool {
     KNOWN_THREADS.has(key) || THREAD_MERGES.has(key)
 }

@@ -22,10 +22,10 @@ use crate::{
     record::{self, Record},
 };
 
-const FILE: &str = "accepted-loss";
+const ACCEPTED_LOSS_FILE: &str = "accepted-loss";
 
 /// The folder in the data directory that holds the indexes for search and JMAP.
-const INDEXES: &str = "search";
+const SEARCH_INDEX_FOLDER: &str = "search";
 
 /// The assumed maximum difference between the clocks of two nodes.
 const CLOCK_SKEW: Duration = Duration::from_secs(60);
@@ -51,15 +51,15 @@ fn key() -> Key {
 }
 
 impl AcceptedLoss {
-    pub(super) fn of_database(engine: &dyn Engine) -> Result<Self, StoreError> {
+    pub(super) fn read_from_database(engine: &dyn Engine) -> Result<Self, StoreError> {
         let Some(value) = engine.get(&key())? else {
             return Ok(Self::default());
         };
         record::decode(&value).map_err(|error| StoreError::Unreadable(error.to_string()))
     }
 
-    pub(super) fn of_directory(dir: &Path) -> io::Result<Self> {
-        let path = dir.join(FILE);
+    pub(super) fn read_from_directory(dir: &Path) -> io::Result<Self> {
+        let path = dir.join(ACCEPTED_LOSS_FILE);
         let bytes = match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
             read => read?,
@@ -75,7 +75,7 @@ impl AcceptedLoss {
     /// Accepts a loss: advances the IMAP UIDs, and only then writes the record that lets the other nodes start. `followed` is
     /// the last acceptance recorded in this node's data directory.
     pub(super) fn accept(engine: &dyn Engine, followed: Self, sequence: u64) -> Result<Self, StoreError> {
-        let recorded = Self::of_database(engine)?;
+        let recorded = Self::read_from_database(engine)?;
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
         let accepted = Self {
             at: now.max(recorded.at.max(followed.at) + 1),
@@ -106,11 +106,11 @@ impl AcceptedLoss {
     pub(super) fn follow(self, dir: &Path, mark: &mut Mark) -> io::Result<()> {
         // The search indexes contain the words of lost mail, and lack mail whose deletion was lost. They are rebuilt when
         // needed.
-        disk::remove_dir_all(&dir.join(INDEXES))?;
+        disk::remove_dir_all(&dir.join(SEARCH_INDEX_FOLDER))?;
         disk::remove_dir_all(&dir.join(SHARD_MARKS))?;
         mark.reset(self.sequence)?;
 
         let bytes = record::encode(&self).map_err(io::Error::other)?;
-        disk::write_file(&dir.join(FILE), 0o644, &bytes)
+        disk::write_file(&dir.join(ACCEPTED_LOSS_FILE), 0o644, &bytes)
     }
 }

@@ -83,8 +83,8 @@ pub(crate) fn open<E: RemoteEngine>(
     let new_fingerprint = check_fingerprint(dir, &engine, options)?;
 
     // If a loss was accepted on another node since this node last ran, lower this node's sequence mark too.
-    let followed = AcceptedLoss::of_directory(dir).map_err(OpenError::io(dir))?;
-    let recorded = AcceptedLoss::of_database(&engine).map_err(unavailable)?;
+    let followed = AcceptedLoss::read_from_directory(dir).map_err(OpenError::io(dir))?;
+    let recorded = AcceptedLoss::read_from_database(&engine).map_err(unavailable)?;
     let is_covered = promised == 0
         || recorded
             .covers(&layout.mark)

@@ -12,7 +12,7 @@ fn nothing_is_looked_up_if_the_first_value_needs_no_read() {
     let unexpected = || std::iter::from_fn(|| panic!("the second value was looked up"));
     for first in [None, range("a", 0, 1)] {
         assert_eq!(
-            cold_ranges([first].into_iter().chain(unexpected()), |_| true),
+            collect_uncached_ranges([first].into_iter().chain(unexpected()), |_| true),
             Ranges::new()
         );
     }
@@ -31,7 +31,10 @@ fn ranges_are_collected_by_file_up_to_a_limit() {
         ("a".into(), vec![(0, 1), (9, 16 << 20)]),
         ("b".into(), vec![(5, 2)]),
     ];
-    assert_eq!(cold_ranges(values.into_iter(), |_| false), Ranges::from(expected));
+    assert_eq!(
+        collect_uncached_ranges(values.into_iter(), |_| false),
+        Ranges::from(expected)
+    );
 }
 
 #[test]
@@ -43,7 +46,7 @@ fn the_kernel_takes_more_advice_than_a_ring_holds() {
 
     advise(&ranges).unwrap();
     let has_io_uring = PrefetchMethod::io_uring().is_ok();
-    assert_eq!(advise_in_ring(&ranges).is_ok(), has_io_uring);
+    assert_eq!(prefetch_with_io_uring(&ranges).is_ok(), has_io_uring);
     if !has_io_uring {
         prerequisite::missing("io_uring of Linux 6.6 or later");
     }

@@ -6,7 +6,7 @@ use crate::{
     engine::StoreError,
     key::{
         Key,
-        access::{CREDENTIALS, ROLES, SECOND_FACTORS, validity_tables},
+        access::{CREDENTIALS, ROLES, SECOND_FACTORS, credential_validity_tables},
         credential::PROVENANCES,
     },
     record::credential::CredentialRef,
@@ -22,7 +22,7 @@ pub fn keys(view: &View) -> Result<Vec<Key>, StoreError> {
 /// Lists the keys of a tenant's access epochs, passkeys, session details, session policy, login names, and restrictions of
 /// accounts and credentials.
 pub fn validity_keys(view: &View, tenant: TenantId) -> Result<Vec<Key>, StoreError> {
-    let ranges = validity_tables().map(|table| table.of_tenant(tenant));
+    let ranges = credential_validity_tables().map(|table| table.of_tenant(tenant));
     ranges.into_iter().flat_map(|range| view.keys(range)).collect()
 }
 

@@ -89,7 +89,7 @@ pub fn misdated_before(
         return Ok(Vec::new());
     }
 
-    let mut receipts = OldestFirst::new(view, first_future..newest.id().timestamp().as_millis() + 1);
+    let mut receipts = OldestFirstAuditIds::new(view, first_future..newest.id().timestamp().as_millis() + 1);
     let mut examined = Vec::new();
     let mut old_count = 0;
     while old_count < limit
@@ -110,7 +110,7 @@ pub fn misdated_before(
 
 /// Reads receipts in ascending order. Keys can only be read newest first, so a span of time is halved until it has few enough
 /// receipts for one read.
-struct OldestFirst<'v> {
+struct OldestFirstAuditIds<'v> {
     view: &'v View,
     /// The spans of milliseconds that are still to be read, the oldest last.
     spans: Vec<Range<u64>>,
@@ -118,7 +118,7 @@ struct OldestFirst<'v> {
     receipts: Vec<ReceiptId>,
 }
 
-impl<'v> OldestFirst<'v> {
+impl<'v> OldestFirstAuditIds<'v> {
     fn new(view: &'v View, span: Range<u64>) -> Self {
         Self {
             view,

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Maximum total size in bytes of the first chunks that are looked up together.
-const MAX_BYTES: u64 = 2 << 20;
+const MAX_FIRST_CHUNKS_BYTES: u64 = 2 << 20;
 
 /// The header prefix and first chunk of a message: all that is needed to begin reading it.
 #[derive(Clone, Debug)]
@@ -38,7 +38,7 @@ pub fn beginnings(view: &View, key: MailboxKey, uids: &[Uid]) -> Vec<Beginning> 
             break;
         };
         total_bytes += row.size.min(MAX_CHUNK_OCTETS as u64);
-        if total_bytes > MAX_BYTES {
+        if total_bytes > MAX_FIRST_CHUNKS_BYTES {
             break;
         }
         wanted.push((uid, row.blob()));

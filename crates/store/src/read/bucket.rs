@@ -22,10 +22,10 @@ use crate::{
 };
 
 /// How many keys one call of the search for movable chunks examines at most.
-const MAX_EXAMINED: usize = 1024;
+const MAX_EXAMINED_KEYS: usize = 1024;
 
 /// How often one preload may skip past another table or partition. Each skip costs a round trip.
-const MAX_SKIPPED: usize = 32;
+const MAX_SKIPS_PER_PRELOAD: usize = 32;
 
 /// Reads the number and total size of the bucket objects that are in use.
 pub fn usage(view: &View) -> Result<BucketUsage, StoreError> {
@@ -159,7 +159,7 @@ impl MovableSearch {
     ) -> Vec<(TenantId, BlobId)> {
         let mut blobs = Vec::new();
         let mut position = self.position.clone();
-        for _ in 0..MAX_SKIPPED {
+        for _ in 0..MAX_SKIPS_PER_PRELOAD {
             let Some(start) = position.take() else { break };
             let keys = view.keys(KeyRange::all(Keyspace::Blob).starting(start));
             for key in keys.map_while(Result::ok).take(limit - blobs.len()) {
@@ -197,7 +197,7 @@ impl MovableSearch {
         upload: Id,
         is_wanted: &dyn Fn(BlobId) -> bool,
     ) -> Result<Option<ObjectName>, StoreError> {
-        for _ in 0..MAX_EXAMINED {
+        for _ in 0..MAX_EXAMINED_KEYS {
             let Some(start) = self.position.take() else { break };
             let Some(key) = view.first_key(KeyRange::all(Keyspace::Blob).starting(start))? else {
                 break;

@@ -145,12 +145,12 @@ fn related_account_keys(tenant: TenantId, id: AccountId) -> [Key; 5] {
 }
 
 /// How many leading bytes of a key the bisection for the end of an unreadable part considers.
-const COMPARED_OCTETS: usize = 40;
+const BISECTED_KEY_BYTES: usize = 40;
 
 /// Finds by bisection the key after which the directory can be read again, when reading fails behind `after`.
 fn find_end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8> {
     let is_unreadable = |place: &[u8]| view.first_key(KeyRange::all(space).after(Some(place))).is_err();
-    let set_bit = |place: &mut [u8; COMPARED_OCTETS], bit: usize| {
+    let set_bit = |place: &mut [u8; BISECTED_KEY_BYTES], bit: usize| {
         if let Some(octet) = place.get_mut(bit / 8) {
             *octet |= 0x80 >> (bit % 8);
         }
@@ -158,8 +158,8 @@ fn find_end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8>
 
     // First, jump ever further from `after` until a read succeeds. `common` is the number of leading bits that this readable
     // position shares with `after`. A search of the whole keyspace could end behind another unreadable part further on.
-    let mut common = COMPARED_OCTETS * 8;
-    let mut readable = [0; COMPARED_OCTETS];
+    let mut common = BISECTED_KEY_BYTES * 8;
+    let mut readable = [0; BISECTED_KEY_BYTES];
     for (to, from) in readable.iter_mut().zip(after) {
         *to = *from;
     }
@@ -169,8 +169,8 @@ fn find_end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8>
     }
 
     // Then build, bit by bit, the last position before the readable one at which the next record is still unreadable.
-    let mut last = [0; COMPARED_OCTETS];
-    for bit in 0..COMPARED_OCTETS * 8 {
+    let mut last = [0; BISECTED_KEY_BYTES];
+    for bit in 0..BISECTED_KEY_BYTES * 8 {
         let mut further = last;
         set_bit(&mut further, bit);
         if further.as_slice() <= after || (bit >= common && is_unreadable(&further)) {

@@ -27,7 +27,7 @@ pub fn of_message(
     message: MessageId,
 ) -> Result<Vec<(TrailKey, TrailStep)>, StoreError> {
     let found = STEPS.records(view, steps(tenant, message));
-    let found = found.map(|row| row.map(|(key, step)| (key, step.with_ids(message))));
+    let found = found.map(|row| row.map(|(key, step)| (key, step.restore_ids(message))));
 
     // The steps are stored by recipient and number. Each step's sort time is raised, if necessary, to the time of the acceptance
     // or of its recipient's previous attempt.
@@ -71,7 +71,7 @@ pub fn tenants(view: &View) -> Result<Vec<TenantId>, StoreError> {
 /// Reads the first step in the history of a message, which says from whom the message came.
 pub fn accepted(view: &View, tenant: TenantId, message: MessageId) -> Result<Option<TrailStep>, ReadError> {
     let step: Option<TrailStep> = record(view, &TrailKey::accepted(message).key(tenant))?;
-    Ok(step.map(|step| step.with_ids(message)))
+    Ok(step.map(|step| step.restore_ids(message)))
 }
 
 /// Finds the arrival time of a tenant's first message that came at `time` or later.
@@ -115,7 +115,7 @@ pub fn before(
 
 /// The most steps that [`newest_first`] reads at once from one partition. The first read takes only one step, because there may
 /// be thousands of tenants.
-const MAX_READ_BACK: usize = 256;
+const MAX_STEPS_PER_READ: usize = 256;
 
 /// Calls `each` with the first history step of each message of all tenants, the newest message first. With `older_than`, begins
 /// at the next older message.
@@ -167,7 +167,7 @@ fn read_backwards(
     for (number, row) in (1..=limit).zip(rows.rev()) {
         let row = row?;
         let next_limit = if number == limit {
-            Some(MAX_READ_BACK.min(limit * 4))
+            Some(MAX_STEPS_PER_READ.min(limit * 4))
         } else {
             None
         };

@@ -43,11 +43,17 @@ impl Rebuild<'_> {
                 continue;
             }
             let state: Option<CollectionState> = self.get(&COLLECTION_STATES.sibling(&key))?;
-            match state.map(|state| state.owner).or(self.only_account(&key)?) {
+            match state
+                .map(|state| state.owner)
+                .or(self.find_only_account_in_partition(&key)?)
+            {
                 Some(owner) => {
                     let shown = self.account_label(tenant, owner)?;
                     (self.lost)(format!("the record of collection {} of {shown}", recovered(id)));
-                    self.put(&COLLECTIONS.sibling(&key), &recovered_row(owner, id, &item))?;
+                    self.put(
+                        &COLLECTIONS.sibling(&key),
+                        &build_recovered_collection(owner, id, &item),
+                    )?;
                 }
                 None => {
                     (self.lost)(format!("the owner of item {}", item.name));
@@ -55,7 +61,7 @@ impl Rebuild<'_> {
                 }
             }
         }
-        self.remove_without(&COLLECTION_STATES, &COLLECTIONS)
+        self.remove_records_without_owner(&COLLECTION_STATES, &COLLECTIONS)
     }
 
     /// Computes the counters, lists and indexes of all collections. The references from mail to blobs must have been counted
@@ -219,7 +225,7 @@ fn recovered(id: impl std::fmt::Display) -> String {
 }
 
 /// Makes the record of a collection of which only one item is known. The item decides the kind of the collection.
-fn recovered_row(owner: AccountId, id: MailboxId, item: &Item) -> CollectionRow {
+fn build_recovered_collection(owner: AccountId, id: MailboxId, item: &Item) -> CollectionRow {
     let (kind, components): (_, &[&str]) = match item.outline {
         Some(_) => (CollectionKind::Calendar, &["VEVENT", "VTODO", "VJOURNAL"]),
         None if item.uid.is_some() => (CollectionKind::Contacts, &[]),

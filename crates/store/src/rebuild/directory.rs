@@ -271,9 +271,9 @@ impl Rebuild<'_> {
 
     /// Removes the properties of lost accounts, and rebuilds the index of shared mailboxes.
     pub(super) fn rebuild_properties(&self) -> Result<(), StoreError> {
-        self.remove_without(&SUBSCRIPTIONS, &ACCOUNT_STATES)?;
-        self.remove_without(&ACCOUNT_METADATA, &ACCOUNT_STATES)?;
-        self.remove_without(&PROFILES, &ACCOUNT_STATES)?;
+        self.remove_records_without_owner(&SUBSCRIPTIONS, &ACCOUNT_STATES)?;
+        self.remove_records_without_owner(&ACCOUNT_METADATA, &ACCOUNT_STATES)?;
+        self.remove_records_without_owner(&PROFILES, &ACCOUNT_STATES)?;
         for row in MAILBOXES.all(&self.view())? {
             let (tenant, id, row) = row?;
             for (grantee, _) in
@@ -290,8 +290,8 @@ impl Rebuild<'_> {
 
     /// Rebuilds each account's list of Sieve scripts from the scripts that are left.
     pub(super) fn rebuild_scripts(&self) -> Result<(), StoreError> {
-        self.remove_without(&MAIL_RULES, &ACCOUNT_STATES)?;
-        self.remove_without(&SCRIPTS, &ACCOUNT_STATES)?;
+        self.remove_records_without_owner(&MAIL_RULES, &ACCOUNT_STATES)?;
+        self.remove_records_without_owner(&SCRIPTS, &ACCOUNT_STATES)?;
         let before = self.view();
         for key in SCRIPT_LISTS.keys(&before)? {
             self.delete(key?)?;

@@ -10,7 +10,7 @@ use crate::{
     record::retention::{LegalHold, LegalHolds},
 };
 
-const NAME: &str = "salvage";
+const SALVAGE_HOLD_NAME: &str = "salvage";
 
 /// Puts each tenant of a rebuilt store under the hold `salvage`. This includes tenants that have holds, because their record
 /// may be an older version.
@@ -22,7 +22,7 @@ pub(crate) fn hold_all_tenants(engine: &dyn Engine, lost: &dyn Fn(String)) -> Re
     }
 
     lost(format!(
-        "perhaps legal holds, so each tenant is now under the hold {NAME}: check hold list and retention show, then run hold release {NAME}"
+        "perhaps legal holds, so each tenant is now under the hold {SALVAGE_HOLD_NAME}: check hold list and retention show, then run hold release {SALVAGE_HOLD_NAME}"
     ));
     Ok(())
 }
@@ -30,14 +30,14 @@ pub(crate) fn hold_all_tenants(engine: &dyn Engine, lost: &dyn Fn(String)) -> Re
 impl Rebuild<'_> {
     pub(super) fn replace_damaged_holds(&self, key: &Key) -> Result<(), StoreError> {
         (self.lost)(format!(
-            "the legal holds of a tenant; all its mail is now under the hold {NAME}"
+            "the legal holds of a tenant; all its mail is now under the hold {SALVAGE_HOLD_NAME}"
         ));
         self.add_hold(key)
     }
 
     fn add_hold(&self, key: &Key) -> Result<(), StoreError> {
         let hold = LegalHold {
-            name: NAME.to_owned(),
+            name: SALVAGE_HOLD_NAME.to_owned(),
             account: None,
             since: Timestamp::EPOCH,
         };

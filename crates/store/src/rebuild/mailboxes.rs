@@ -22,14 +22,14 @@ use crate::{
         blob::BlobRow,
         mailbox::{
             ChangeMark, DocumentId, Keywords, Mailbox, MailboxMessage, MailboxName, MailboxState,
-            MessageSummary, ModSeq, Named, Parsed, StoredFlags, Uid, own_thread,
+            MessageSummary, ModSeq, Named, Parsed, StoredFlags, Uid, derive_thread_id,
         },
         state::{AccountState, Usage},
     },
 };
 
 /// The prefix of the new name that a mailbox gets if its name is lost.
-const RECOVERED: &str = "Recovered-";
+const RECOVERED_NAME_PREFIX: &str = "Recovered-";
 
 /// The placeholder for a message whose summary record is lost.
 const NO_SUMMARY: MessageSummary = MessageSummary {
@@ -40,7 +40,7 @@ const NO_SUMMARY: MessageSummary = MessageSummary {
 
 /// The totals that are computed from the messages of a mailbox.
 #[derive(Default)]
-struct Totals {
+struct MailboxTotals {
     usage: Usage,
     unseen: u32,
     deleted: u32,
@@ -71,21 +71,21 @@ impl Rebuild<'_> {
             if self.has(&mailbox_key)? || self.has(&mailbox::tombstone(tenant, id))? {
                 continue;
             }
-            match self.only_account(&mailbox_key)? {
+            match self.find_only_account_in_partition(&mailbox_key)? {
                 Some(owner) => self.ensure_mailbox(MailboxKey::new(tenant, owner, id), None)?,
                 // The owner is unknown, so drop the record. `recover_orphaned_messages` recovers the message from its data.
                 None => self.delete(key)?,
             }
         }
-        self.remove_without(&KEYWORDS, &MAILBOXES)?;
-        self.remove_without(&ACLS, &MAILBOXES)?;
-        self.remove_without(&MAILBOX_METADATA, &MAILBOXES)?;
+        self.remove_records_without_owner(&KEYWORDS, &MAILBOXES)?;
+        self.remove_records_without_owner(&ACLS, &MAILBOXES)?;
+        self.remove_records_without_owner(&MAILBOX_METADATA, &MAILBOXES)?;
         // A mailbox without counters may reuse UIDs under a new UIDVALIDITY, so its mark of recent messages no longer applies.
-        self.remove_without(&RECENT_MARKS, &STATES)
+        self.remove_records_without_owner(&RECENT_MARKS, &STATES)
     }
 
     /// The account in the partition of `key`, if that partition has exactly one account.
-    pub(super) fn only_account(&self, key: &Key) -> Result<Option<AccountId>, StoreError> {
+    pub(super) fn find_only_account_in_partition(&self, key: &Key) -> Result<Option<AccountId>, StoreError> {
         let accounts = ACCOUNT_STATES.sibling(key).bytes;
         let accounts = KeyRange::prefix(
             ACCOUNT_STATES.space,
@@ -187,9 +187,9 @@ impl Rebuild<'_> {
     }
 
     /// Repairs and counts the messages of a mailbox. Messages without data are deleted. `shown` names the mailbox in reports.
-    fn rebuild_messages(&self, keys: MailboxKey, shown: &str) -> Result<Totals, StoreError> {
+    fn rebuild_messages(&self, keys: MailboxKey, shown: &str) -> Result<MailboxTotals, StoreError> {
         let keywords: Keywords = self.get(&keys.keywords())?.unwrap_or_default();
-        let mut found = Totals::default();
+        let mut found = MailboxTotals::default();
         let mut lost_keywords = 0;
         for message in MESSAGES.records(&self.view(), keys.all(&MESSAGES)) {
             let ((_, uid), mut message) = message?;
@@ -269,7 +269,7 @@ impl Rebuild<'_> {
                 appended: modseq,
                 modseq,
                 document: DocumentId::new(uid.get()),
-                thread: own_thread(id.id().into()),
+                thread: derive_thread_id(id.id().into()),
                 saved_after: 0,
             };
             self.put(&keys.message(*uid), &message)?;
@@ -299,7 +299,11 @@ impl Rebuild<'_> {
                 continue;
             }
             // The INBOX is created before all other mailboxes, so the first mailbox that lost its name is probably the INBOX.
-            let recovered = mailbox::name(tenant, account, &MailboxName::new(RECOVERED).map_err(impossible)?);
+            let recovered = mailbox::name(
+                tenant,
+                account,
+                &MailboxName::new(RECOVERED_NAME_PREFIX).map_err(impossible)?,
+            );
             let recovered = NAMES.page(&view, recovered.into_range(), 1)?.rows;
             let Some(((_, old), named)) = recovered.first() else {
                 let keys = MailboxKey::new(tenant, account, account.id().into());
@@ -326,5 +330,5 @@ fn new_mailbox(name: MailboxName, keys: MailboxKey) -> Mailbox {
 }
 
 fn recovered_name(mailbox: MailboxId) -> Result<MailboxName, StoreError> {
-    MailboxName::new(&format!("{RECOVERED}{mailbox}")).map_err(impossible)
+    MailboxName::new(&format!("{RECOVERED_NAME_PREFIX}{mailbox}")).map_err(impossible)
 }

@@ -27,7 +27,7 @@ impl BlobRef {
     }
 
     /// Returns the id of the blob if it differs from the id of `message`.
-    pub(crate) fn other_than(&self, message: MessageId) -> Option<BlobId> {
+    pub(crate) fn id_if_different_from(&self, message: MessageId) -> Option<BlobId> {
         (self.id.id() != message.id()).then_some(self.id)
     }
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     blob::BlobRef,
-    empty_at_end,
+    deserialize_trailing_field,
     mailbox::{ModSeq, Uid},
 };
 
@@ -361,7 +361,10 @@ pub struct RemovedItem {
     /// The time of the removal.
     pub at: Timestamp,
     /// The item's iCalendar or vCard UID, by which JMAP identifies it.
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "empty_at_end")]
+    #[serde(
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "deserialize_trailing_field"
+    )]
     pub uid: Option<String>,
 }
 

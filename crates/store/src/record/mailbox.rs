@@ -7,7 +7,7 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{empty_at_end, state::Usage};
+use super::{deserialize_trailing_field, state::Usage};
 pub use message::mailbox::*;
 
 /// Maximum size in bytes of the header fields that a delivery adds before a message.
@@ -95,7 +95,10 @@ pub struct MailboxMessage {
     pub thread: ThreadId,
     /// Seconds from the time in the message's id to its [save date](Self::saved). This must stay the last field, because 0 is
     /// not stored.
-    #[serde(skip_serializing_if = "is_zero", deserialize_with = "empty_at_end")]
+    #[serde(
+        skip_serializing_if = "is_zero",
+        deserialize_with = "deserialize_trailing_field"
+    )]
     pub saved_after: i64,
 }
 
@@ -119,7 +122,7 @@ impl MailboxMessage {
 }
 
 /// Returns the thread id for a message that belongs to no conversation, derived from the message's id.
-pub(crate) const fn own_thread(message: MessageId) -> ThreadId {
+pub(crate) const fn derive_thread_id(message: MessageId) -> ThreadId {
     ThreadId::new(message.id().tail())
 }
 
@@ -159,7 +162,10 @@ pub struct Vanished {
     /// The expunged UIDs as ascending ranges, each with its first and last UID.
     pub runs: Vec<(Uid, Uid)>,
     /// Details of each message, sorted by UID. Empty in records of earlier versions.
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "empty_at_end")]
+    #[serde(
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "deserialize_trailing_field"
+    )]
     pub messages: Vec<VanishedMessage>,
 }
 

@@ -21,7 +21,7 @@ pub struct Suppression {
 
 impl Suppression {
     /// How long a suppression's record is kept after it has expired, to recognise a repeated cause.
-    const KEPT_AFTER_END: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+    const RETENTION_AFTER_EXPIRY: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
     /// How far the clock of the node that has created a suppression may be ahead of this node's clock.
     const MAX_CLOCK_OFFSET: Duration = Duration::from_secs(60);
@@ -37,7 +37,8 @@ impl Suppression {
     /// Whether the suppression ended so long ago that its record can be deleted.
     #[must_use]
     pub fn is_forgotten(&self, now: Timestamp) -> bool {
-        self.until.is_some_and(|until| until + Self::KEPT_AFTER_END < now)
+        self.until
+            .is_some_and(|until| until + Self::RETENTION_AFTER_EXPIRY < now)
     }
 }
 

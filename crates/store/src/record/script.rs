@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::empty_at_end;
+use super::deserialize_trailing_field;
 
 /// The most Sieve scripts that an account may have.
 pub const MAX_SCRIPTS: usize = 32;
@@ -24,7 +24,10 @@ pub struct ScriptList {
     /// The name of the active script, which runs at delivery.
     pub active: Option<String>,
     /// The ids of those scripts whose id is not the default, the CRC-32 of the name.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "empty_at_end")]
+    #[serde(
+        skip_serializing_if = "BTreeMap::is_empty",
+        deserialize_with = "deserialize_trailing_field"
+    )]
     ids: BTreeMap<String, u32>,
 }
 
@@ -69,7 +72,10 @@ pub struct MailRules {
     /// The rules and the automatic reply, translated into a Sieve script.
     pub source: String,
     /// An automatic reply that is kept while it is turned off. RFC 8621 §8
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "empty_at_end")]
+    #[serde(
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "deserialize_trailing_field"
+    )]
     pub disabled_vacation: Option<VacationReply>,
 }
 

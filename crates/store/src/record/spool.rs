@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     blob::BlobRef,
-    empty_at_end,
+    deserialize_trailing_field,
     reason::{Reason, ReasonKind},
     retention::ArchiveRoute,
     webhook::WebhookRoute,
@@ -63,7 +63,7 @@ pub struct SpoolMessage {
     /// field stay readable.
     #[serde(
         skip_serializing_if = "Screening::is_empty",
-        deserialize_with = "empty_at_end"
+        deserialize_with = "deserialize_trailing_field"
     )]
     pub screening: Screening,
 }

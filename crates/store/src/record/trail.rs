@@ -11,7 +11,7 @@ use message::{
 use serde::{Deserialize, Serialize};
 
 pub use super::settlement::Settlement;
-use super::{empty_at_end, mailbox::Parsed, outcome::Appended, spool::Arrival};
+use super::{deserialize_trailing_field, mailbox::Parsed, outcome::Appended, spool::Arrival};
 
 /// Maximum size in bytes of the actor's path in a step of a message's history.
 pub const MAX_ACTOR_OCTETS: usize = 256;
@@ -50,7 +50,10 @@ pub struct TrailStep {
     pub event: TrailEvent,
     /// The message's subject and Message-ID, only in the first step. An empty headline is not encoded, so older records without
     /// this field stay readable.
-    #[serde(skip_serializing_if = "Headline::is_empty", deserialize_with = "empty_at_end")]
+    #[serde(
+        skip_serializing_if = "Headline::is_empty",
+        deserialize_with = "deserialize_trailing_field"
+    )]
     pub headline: Headline,
 }
 
@@ -100,7 +103,7 @@ impl Headline {
 const ID_PLACEHOLDER: &str = "\0";
 
 /// Replaces `id` at the end of a text by a one-byte placeholder, to save space.
-pub(crate) fn without_id(text: &str, id: Option<Id>) -> String {
+pub(crate) fn replace_id_by_placeholder(text: &str, id: Option<Id>) -> String {
     match id.and_then(|id| text.strip_suffix(&*id.to_string())) {
         Some(rest) => [rest, ID_PLACEHOLDER].concat(),
         None => text.to_owned(),
@@ -116,7 +119,7 @@ fn restore_id(text: &mut String, id: Option<Id>) {
 
 impl TrailStep {
     /// Restores the ids in the step's texts that were replaced by a placeholder when the step was stored.
-    pub(crate) fn with_ids(mut self, message: MessageId) -> Self {
+    pub(crate) fn restore_ids(mut self, message: MessageId) -> Self {
         if let TrailEvent::Accepted { arrival, reply, .. } = &mut self.event {
             restore_id(reply, Some(message.id()));
             restore_id(&mut self.actor, arrival.connection.map(ConnectionId::id));
@@ -212,7 +215,7 @@ mod tests {
             (format!("250 {other}"), 30),
             (String::new(), 0),
         ] {
-            let mut stored = without_id(&text, Some(own));
+            let mut stored = replace_id_by_placeholder(&text, Some(own));
             assert_eq!(stored.len(), octets);
             restore_id(&mut stored, Some(own));
             assert_eq!(stored, text);

@@ -12,7 +12,7 @@ use crate::{
     engine::{Engine, Group, Row, Scan, Snapshot, StoreError, sequence},
     key::{
         Key, KeyRange, Keyspace,
-        encryption::{complete_mark, sealed_mark},
+        encryption::{all_encrypted_marker_key, sealed_marker_key},
     },
     record::{self, encryption::EncryptionMark},
     sealing::{key_file, seal_records, unreadable},
@@ -27,30 +27,34 @@ fn unrepaired_key() -> Key {
 }
 
 /// The key of a marker record that says that legal holds may be lost. It is deleted when the salvaged records are repaired.
-fn lacks_holds_key() -> Key {
+fn lost_legal_holds_marker_key() -> Key {
     Key::new(Keyspace::Meta, b"may lack holds".to_vec())
 }
 
 /// Writes the markers into a new store that tell [`Store::finish_salvage`] what it has to do.
-pub(super) fn postpone(from: &Path, store: &mut NewStore, may_lack_holds: bool) -> Result<(), BackupError> {
+pub(super) fn postpone_repair(
+    from: &Path,
+    store: &mut NewStore,
+    may_lack_holds: bool,
+) -> Result<(), BackupError> {
     let mark = record::encode(&EncryptionMark {
         since: Timestamp::default(),
     });
     let mark = mark.map_err(|error| StoreError::Unreadable(error.to_string()))?;
     if store
         .engine()?
-        .get(&sealed_mark())?
+        .get(&sealed_marker_key())?
         .is_none_or(|found| !record::has_checksum(&found))
     {
-        store.write((sealed_mark(), Some(mark.clone())))?;
+        store.write((sealed_marker_key(), Some(mark.clone())))?;
     }
 
     // Delete the marker that all data is encrypted: where a value is lost, an older plain-text version may have taken its
     // place.
-    store.write((complete_mark(), None))?;
+    store.write((all_encrypted_marker_key(), None))?;
     store.write((unrepaired_key(), Some(mark.clone())))?;
     if may_lack_holds {
-        store.write((lacks_holds_key(), Some(mark)))?;
+        store.write((lost_legal_holds_marker_key(), Some(mark)))?;
     }
 
     // Copy the key file too, because it may hold the last copy of the root key.
@@ -68,7 +72,7 @@ impl Store {
     /// # Errors
     /// Fails, without changing anything, if the store is locked because its master key is missing.
     pub fn finish_salvage(&self, lost: &dyn Fn(String)) -> Result<Option<CheckSummary>, StoreError> {
-        let engine = Unsealed(self.clone());
+        let engine = PlainTextAdapter(self.clone());
         if self.sealer().map_err(unreadable)?.is_none() || engine.get(&unrepaired_key())?.is_none() {
             return Ok(None);
         }
@@ -83,10 +87,18 @@ impl Store {
         }
         drop(view);
 
-        let summary = repair(&engine, engine.get(&lacks_holds_key())?.is_some(), lost)?;
+        let summary = repair(
+            &engine,
+            engine.get(&lost_legal_holds_marker_key())?.is_some(),
+            lost,
+        )?;
         let sequence = sequence::write(self.statistics().sequence);
         engine.write(Group::new(
-            vec![(unrepaired_key(), None), (lacks_holds_key(), None), sequence],
+            vec![
+                (unrepaired_key(), None),
+                (lost_legal_holds_marker_key(), None),
+                sequence,
+            ],
             true,
         ))?;
         Ok(Some(summary))
@@ -94,9 +106,9 @@ impl Store {
 }
 
 /// Presents a store or a view as an engine with plain-text records: it decrypts on reading, and encrypts on writing.
-struct Unsealed<T>(T);
+struct PlainTextAdapter<T>(T);
 
-impl Engine for Unsealed<Store> {
+impl Engine for PlainTextAdapter<Store> {
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
         self.0.core().get(key)
     }
@@ -109,11 +121,11 @@ impl Engine for Unsealed<Store> {
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
-        Box::new(Unsealed(self.0.snapshot()))
+        Box::new(PlainTextAdapter(self.0.snapshot()))
     }
 }
 
-impl Snapshot for Unsealed<View> {
+impl Snapshot for PlainTextAdapter<View> {
     fn get(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
         self.0.get(key)
     }

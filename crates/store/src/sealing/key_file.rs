@@ -23,7 +23,7 @@ use crate::{
     engine::StoreError,
     key::{
         Key, SYSTEM_TENANT,
-        encryption::{MASTER, RECOVERY, WRAPPED_KEYS, mark, sealed_mark},
+        encryption::{MASTER, RECOVERY, WRAPPED_KEYS, mark, sealed_marker_key},
     },
     record::{self, Record},
     shared::Core,
@@ -33,7 +33,7 @@ use crate::{
 pub const NAME: &str = "root-key";
 
 /// The name of the key file's entry for the root key after a recovery has wrapped it with a new master key.
-const RECOVERED: &str = "recovered";
+const RECOVERED_ENTRY_NAME: &str = "recovered";
 
 /// Serialises updates of the key file, because two writers would use the same temporary file.
 static UPDATING: Mutex<()> = Mutex::new(());
@@ -51,14 +51,14 @@ impl KeyFile {
     pub(crate) fn is_of(&self, store: KeyRecords<'_>) -> Result<bool, StoreError> {
         Ok(match read_intact(store, &mark())? {
             Some(stored) => self.0.get(&mark()) == Some(&stored),
-            None => store(&sealed_mark())?.is_some(),
+            None => store(&sealed_marker_key())?.is_some(),
         })
     }
 
     pub(crate) fn root(&self, master: AesKey) -> Result<AesKey, EncryptionError> {
         let root = self
             .unwrap(MASTER, master)
-            .or_else(|| self.unwrap(RECOVERED, master));
+            .or_else(|| self.unwrap(RECOVERED_ENTRY_NAME, master));
         root.ok_or(EncryptionError::WrongMasterKey)
     }
 
@@ -111,7 +111,7 @@ fn updated(old: &KeyFile, store: KeyRecords<'_>) -> Result<KeyFile, StoreError> 
 
     // After the master key has been rotated, no earlier master key may open the file, so drop the entry of a recovery.
     if new.0.get(&entry_key(MASTER)) != old.0.get(&entry_key(MASTER)) {
-        new.0.remove(&entry_key(RECOVERED));
+        new.0.remove(&entry_key(RECOVERED_ENTRY_NAME));
     }
     Ok(new)
 }
@@ -140,9 +140,15 @@ fn recovered(
     let root = file.unwrap(RECOVERY, known).or_else(|| file.root(known).ok());
     let root = root.ok_or(EncryptionError::WrongRecoveryKey)?;
 
-    let wrapped = keyring::wrap(root, SYSTEM_TENANT, RECOVERED, keyring::master_key(master)?, now)?;
+    let wrapped = keyring::wrap(
+        root,
+        SYSTEM_TENANT,
+        RECOVERED_ENTRY_NAME,
+        keyring::master_key(master)?,
+        now,
+    )?;
     file.0.insert(
-        entry_key(RECOVERED),
+        entry_key(RECOVERED_ENTRY_NAME),
         record::encode(&wrapped).map_err(impossible)?,
     );
     Ok(file)

@@ -6,11 +6,11 @@
 
 use message::id::{CommandId, Id};
 
-use super::is_exposed;
+use super::needs_encryption;
 use crate::{
     blob::{
         BucketError, EncryptionError, LoadedObject, OBJECTS_AT_ONCE, chunk,
-        key_changes::{impossible, set_mark},
+        key_changes::{build_encryption_marker_command, impossible},
     },
     command::{Command, Offload, Proposal},
     engine::StoreError,
@@ -28,9 +28,9 @@ use crate::{
 /// The bytes that one step reads. Deliveries wait while the committer rewrites that much data.
 const STEP_BYTES: u64 = 1 << 20;
 /// The bytes that each record counts towards `STEP_BYTES`, in addition to its value.
-const RECORD_BYTES: u64 = 512;
+const RECORD_OVERHEAD_BYTES: u64 = 512;
 /// A step is refused unless the disk has room for this many bytes of new mail.
-const FREE_BYTES: u64 = 64 << 20;
+const MIN_FREE_DISK_BYTES_FOR_STEP: u64 = 64 << 20;
 
 /// Why a step of encrypting old data has failed. The step can be repeated.
 #[derive(Debug, thiserror::Error)]
@@ -81,13 +81,17 @@ impl OldData {
     pub fn step(&mut self, store: &Store, new_id: &dyn Fn() -> Id) -> Result<u64, OldDataError> {
         let Some(range) = self.ranges.last() else {
             let id = new_id();
-            propose(store, id, set_mark(COMPLETE, id.timestamp())?)?;
+            propose(
+                store,
+                id,
+                build_encryption_marker_command(COMPLETE, id.timestamp())?,
+            )?;
             return Ok(0);
         };
 
         let page = Page::read(store, range)?;
         if !page.keys.is_empty() {
-            if store.space(FREE_BYTES) == Space::Low {
+            if store.space(MIN_FREE_DISK_BYTES_FOR_STEP) == Space::Low {
                 return Err(StoreError::Full.into());
             }
             perform(store, Task::Encrypt(page.keys))?;
@@ -109,7 +113,7 @@ impl Page {
         for row in view.stored_rows(range.clone()) {
             let (name, stored) = row?;
             let key = Key::new(range.space, &*name);
-            page.bytes += RECORD_BYTES + stored.len() as u64;
+            page.bytes += RECORD_OVERHEAD_BYTES + stored.len() as u64;
 
             if OBJECTS.has(&key)
                 && let Ok(object) = record::decode::<StoredObject>(&stored)
@@ -117,7 +121,7 @@ impl Page {
                 page.bytes += object.octets;
                 page.objects.push(object);
                 page.keys.push(key);
-            } else if is_exposed(&key, &stored) {
+            } else if needs_encryption(&key, &stored) {
                 page.keys.push(key);
             }
 
@@ -170,7 +174,7 @@ fn encrypted_copy(
     upload: Id,
 ) -> Result<Option<LoadedObject>, OldDataError> {
     let old = object.chunks()?;
-    if !old.iter().any(|(_, stored)| chunk::is_clear(stored)) {
+    if !old.iter().any(|(_, stored)| chunk::is_unencrypted(stored)) {
         return Ok(None);
     }
 

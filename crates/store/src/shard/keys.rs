@@ -9,7 +9,7 @@ use crate::{
     key::{
         Key, KeyRange, Keyspace, SYSTEM_TENANT,
         bucket::{self, BUCKET_USAGE, PENDING_OBJECTS, UNUSED_OBJECTS},
-        encryption::{MASTER, WRAPPED_KEYS, complete_mark, mark, sealed_mark},
+        encryption::{MASTER, WRAPPED_KEYS, all_encrypted_marker_key, mark, sealed_marker_key},
         expunged::keeps_expunged,
         once::RESULTS,
         tenant_of,
@@ -80,8 +80,8 @@ pub fn mirrored_keys() -> [Key; 6] {
         webhooks(SYSTEM_TENANT),
         keeps_expunged(),
         mark(),
-        sealed_mark(),
-        complete_mark(),
+        sealed_marker_key(),
+        all_encrypted_marker_key(),
         WRAPPED_KEYS.named(SYSTEM_TENANT, MASTER),
     ]
 }

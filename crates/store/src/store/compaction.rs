@@ -39,7 +39,7 @@ impl Store {
 
     fn room_for_compaction(&self) -> u64 {
         let gauge = self.inner.core.gauge.as_ref();
-        gauge.map_or(u64::MAX, |gauge| gauge.for_reclaiming())
+        gauge.map_or(u64::MAX, |gauge| gauge.bytes_available_for_compaction())
     }
 
     /// Deletes journals and other files that are not needed any more. Blocks.

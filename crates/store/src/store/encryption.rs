@@ -16,7 +16,7 @@ const SCRUB_BYTES: u64 = 192 << 20;
 
 /// The marker file that says that [`Store::scrub`] has finished. It is in the engine's folder, so that it vanishes when a node
 /// replaces its store.
-const SCRUBBED: &str = "store/scrubbed";
+const SCRUBBED_MARKER_FILE: &str = "store/scrubbed";
 
 impl Store {
     /// Sets where the master key comes from. Only the first call has an effect.
@@ -61,7 +61,7 @@ impl Store {
             .keyring
             .dir
             .as_ref()
-            .is_none_or(|dir| dir.join(SCRUBBED).exists())
+            .is_none_or(|dir| dir.join(SCRUBBED_MARKER_FILE).exists())
     }
 
     /// Erases the plain-text copies of [`OldData`](crate::sealing::OldData) from the engine's files.
@@ -79,8 +79,9 @@ impl Store {
         }
 
         let _compacting = core.compacting.lock();
-        core.engine.scrub(&|| gauge.for_reclaiming(), watch)?;
-        disk::write_file(&dir.join(SCRUBBED), 0o600, &[])
+        core.engine
+            .scrub(&|| gauge.bytes_available_for_compaction(), watch)?;
+        disk::write_file(&dir.join(SCRUBBED_MARKER_FILE), 0o600, &[])
             .map_err(|error| StoreError::Uncompacted(error.to_string()))
     }
 }

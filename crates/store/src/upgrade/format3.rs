@@ -47,7 +47,7 @@ pub(super) struct OldBlobRef {
 }
 
 impl OldBlobRef {
-    pub(super) fn other_than(&self, message: MessageId) -> Option<BlobId> {
+    pub(super) fn id_if_different_from(&self, message: MessageId) -> Option<BlobId> {
         if self.id.id() == message.id() {
             return None;
         }
@@ -189,7 +189,7 @@ impl OldSpoolMessage {
         SpoolMessage {
             reverse_path: self.reverse_path,
             body: self.body,
-            other_blob: self.blob.other_than(id),
+            other_blob: self.blob.id_if_different_from(id),
             octets: self.blob.octets,
             arrived: self.arrival.at,
             login: self.arrival.login,

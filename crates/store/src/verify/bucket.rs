@@ -12,8 +12,8 @@ use crate::{
     view::View,
 };
 
-const NUMBERS: &str = "the numbers of objects";
-const SIZES: &str = "the sizes of objects";
+const OBJECT_COUNTS_LABEL: &str = "the numbers of objects";
+const OBJECT_SIZES_LABEL: &str = "the sizes of objects";
 
 impl StoreCheck<'_> {
     pub(super) fn check_objects(&mut self) -> Result<(), Stop> {
@@ -26,13 +26,13 @@ impl StoreCheck<'_> {
             for chunk in object.chunks() {
                 check.count("chunks", &blob::chunk(tenant, id, chunk), -1);
             }
-            check.count(NUMBERS, &bucket::usage(), 1);
-            check.count(SIZES, &bucket::usage(), object.octets.into());
+            check.count(OBJECT_COUNTS_LABEL, &bucket::usage(), 1);
+            check.count(OBJECT_SIZES_LABEL, &bucket::usage(), object.octets.into());
             Ok(())
         })?;
         self.check_table(&BUCKET_USAGE, |check, key, _, (), usage| {
-            check.subtract_stored(NUMBERS, key, usage.objects);
-            check.subtract_stored(SIZES, key, usage.octets);
+            check.subtract_stored(OBJECT_COUNTS_LABEL, key, usage.objects);
+            check.subtract_stored(OBJECT_SIZES_LABEL, key, usage.octets);
             Ok(())
         })?;
         self.check_table(&UNUSED_OBJECTS, |check, key, _, _, name| {

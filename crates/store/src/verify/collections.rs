@@ -20,11 +20,11 @@ use crate::{
     },
 };
 
-const LISTS: &str = "lists of collections";
-const STATES: &str = "counters of collections";
-const INDEXES: &str = "indexes of items";
-const CHILDREN: &str = "numbers of items in folders";
-const USAGES: &str = "usages of collections";
+const LISTS_LABEL: &str = "lists of collections";
+const STATES_LABEL: &str = "counters of collections";
+const INDEXES_LABEL: &str = "indexes of items";
+const CHILDREN_LABEL: &str = "numbers of items in folders";
+const USAGES_LABEL: &str = "usages of collections";
 
 impl StoreCheck<'_> {
     pub(super) fn check_collections(&mut self) -> Result<(), Stop> {
@@ -35,27 +35,27 @@ impl StoreCheck<'_> {
                 // of a collection.
                 let collection = MailboxKey::new(tenant, owner, id).collection();
                 if owner == account || check.view.has(&collection)? {
-                    check.add(LISTS, &collection, &account, -1);
+                    check.add(LISTS_LABEL, &collection, &account, -1);
                 }
             }
             check.require_owner(key, &ACCOUNT_STATES)
         })?;
         self.check_table(&COLLECTIONS, |check, key, tenant, id, row| {
-            check.add(LISTS, key, &row.owner, 1);
+            check.add(LISTS_LABEL, key, &row.owner, 1);
             for grantee in row.shares.into_keys() {
                 if check.view.has(&account_state(tenant, grantee))? {
-                    check.add(LISTS, key, &grantee, 1);
+                    check.add(LISTS_LABEL, key, &grantee, 1);
                 }
             }
             let state = MailboxKey::new(tenant, row.owner, id).collection_state();
-            check.add(STATES, &state, &row.owner, 1);
+            check.add(STATES_LABEL, &state, &row.owner, 1);
             Ok(())
         })?;
         self.check_table(&COLLECTION_STATES, |check, key, tenant, _, row| {
-            check.add(STATES, key, &row.owner, -1);
+            check.add(STATES_LABEL, key, &row.owner, -1);
             let octets = row.octets;
             let messages = row.items.into();
-            check.add_usage(USAGES, key, Usage { octets, messages }, -1);
+            check.add_usage(USAGES_LABEL, key, Usage { octets, messages }, -1);
             let account = account_state(tenant, row.owner);
             let usage = Usage { octets, messages: 0 };
             check.add_usage("usages of accounts", &account, usage, 1);
@@ -93,19 +93,23 @@ impl StoreCheck<'_> {
         let is_same = item.content.size_and_etag() == (item.size, item.etag);
         self.expect(key, is_same, "the content has another size or ETag");
         for entry in keys.item_indexes(&item) {
-            self.add(INDEXES, &entry, &id, 1);
+            self.add(INDEXES_LABEL, &entry, &id, 1);
         }
-        self.subtract_stored(CHILDREN, key, item.children);
-        self.count(CHILDREN, &keys.item(item.parent), (item.parent != TOP).into());
+        self.subtract_stored(CHILDREN_LABEL, key, item.children);
+        self.count(
+            CHILDREN_LABEL,
+            &keys.item(item.parent),
+            (item.parent != TOP).into(),
+        );
         let usage = Usage::of_message(item.octets());
-        self.add_usage(USAGES, &keys.collection_state(), usage, 1);
+        self.add_usage(USAGES_LABEL, &keys.collection_state(), usage, 1);
         Ok(())
     }
 
     fn check_item_index<I: KeyPart>(&mut self, table: &Table<I, IndexedItem>) -> Result<(), Stop> {
         self.check_table(table, |check, key, _, _, IndexedItem(id)| {
             if check.collection_of(key)?.is_some() {
-                check.add(INDEXES, key, &id, -1);
+                check.add(INDEXES_LABEL, key, &id, -1);
             }
             Ok(())
         })

@@ -28,7 +28,7 @@ const DELETED: &str = "numbers of messages with \\Deleted";
 
 /// The facts about a mailbox that are needed to check its messages.
 #[derive(Clone, Copy)]
-pub(super) struct Owner {
+pub(super) struct MailboxContext {
     key: MailboxKey,
     /// The counters of the mailbox; `None` if the mailbox was deleted.
     state: Option<MailboxState>,
@@ -195,7 +195,7 @@ impl StoreCheck<'_> {
             .is_none_or(|state| owner.newest <= state.vanished_floor);
         let is_newer = owner.newest < row.appended || was_placed;
         self.expect(key, is_newer, "MODSEQ at append does not grow with the UID");
-        self.mailbox = Some(Owner {
+        self.mailbox = Some(MailboxContext {
             newest: row.appended,
             ..owner
         });
@@ -244,7 +244,7 @@ impl StoreCheck<'_> {
                 is_next
             });
             check.expect(key, is_ascending, "the UIDs are not in order");
-            if let Some(Owner { key, state, .. }) = check.find_mailbox(tenant, key)? {
+            if let Some(MailboxContext { key, state, .. }) = check.find_mailbox(tenant, key)? {
                 let counter = if state.is_some() {
                     key.state()
                 } else {
@@ -258,7 +258,7 @@ impl StoreCheck<'_> {
 
     /// Looks up the mailbox of a record whose key begins with a mailbox id, and reports the record if that mailbox does not
     /// exist.
-    fn find_mailbox(&mut self, tenant: TenantId, key: &Key) -> Result<Option<Owner>, Stop> {
+    fn find_mailbox(&mut self, tenant: TenantId, key: &Key) -> Result<Option<MailboxContext>, Stop> {
         let state_key = STATES.sibling(key);
         let Some((_, id)) = STATES.parse(&state_key.bytes) else {
             return Ok(None);
@@ -284,7 +284,7 @@ impl StoreCheck<'_> {
 
         let keywords: Option<Keywords> = undamaged(self.view, &KEYWORDS.sibling(key))?;
         let counters: Option<AccountState> = undamaged(self.view, &mailbox::account_state(tenant, account))?;
-        self.mailbox = Some(Owner {
+        self.mailbox = Some(MailboxContext {
             key: MailboxKey::new(tenant, account, id),
             state,
             next_document: counters.unwrap_or_default().next_document,

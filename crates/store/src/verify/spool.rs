@@ -13,7 +13,7 @@ use crate::{
     record::spool::SpoolMessage,
 };
 
-const REFERENCES: &str = "references to message data";
+const REFERENCES_LABEL: &str = "references to message data";
 
 impl StoreCheck<'_> {
     pub(super) fn check_spool(&mut self) -> Result<(), Stop> {
@@ -45,7 +45,7 @@ impl StoreCheck<'_> {
     pub(super) fn check_blobs(&mut self) -> Result<(), Stop> {
         self.check_table(&BLOBS, |check, key, tenant, id, row| {
             check.summary.messages += 1;
-            check.subtract_stored(REFERENCES, key, row.refs);
+            check.subtract_stored(REFERENCES_LABEL, key, row.refs);
             check.add_chunks(tenant, id, 0..row.chunks);
             Ok(())
         })?;
@@ -79,6 +79,6 @@ impl StoreCheck<'_> {
 
     /// Counts one reference to a blob, to be compared with the reference count in the blob's record.
     pub(super) fn count_reference(&mut self, tenant: TenantId, blob: BlobId) {
-        self.count(REFERENCES, &blob::blob(tenant, blob), 1);
+        self.count(REFERENCES_LABEL, &blob::blob(tenant, blob), 1);
     }
 }

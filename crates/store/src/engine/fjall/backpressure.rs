@@ -21,14 +21,14 @@ use crate::{
 };
 
 /// The most rotation requests allowed in the worker's queue, which has 1,000 slots.
-const MAX_REQUESTS: usize = 512;
+const MAX_ROTATION_REQUESTS: usize = 512;
 /// With this many requests, or an oversized memtable, the worker is assumed to be busy, and the writer itself seals full
 /// memtables.
-const BUSY_REQUESTS: usize = 64;
+const BUSY_WORKER_ROTATION_REQUESTS: usize = 64;
 /// How many sealed memtables a keyspace may have. With four, fjall would make writers sleep.
-const MAX_SEALED: usize = 2;
+const MAX_SEALED_MEMTABLES: usize = 2;
 /// Writers wait when a memtable has grown to this multiple of its configured size.
-const MAX_GROWTH: u64 = 2;
+const MAX_MEMTABLE_GROWTH_FACTOR: u64 = 2;
 /// The interval at which a waiting writer checks whether it may continue.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// A writer that waits longer than this logs a warning.
@@ -49,7 +49,8 @@ impl Backpressure {
         keyspaces: &Keyspaces,
         limit: Duration,
     ) -> Result<bool, fjall::Error> {
-        if self.requests.load(Acquire) < BUSY_REQUESTS && !keyspaces.any_oversized() {
+        if self.requests.load(Acquire) < BUSY_WORKER_ROTATION_REQUESTS && !keyspaces.has_oversized_memtable()
+        {
             return Ok(true);
         }
 
@@ -77,7 +78,7 @@ impl Backpressure {
     }
 
     /// Counts the rotation requests that the batch just written may have caused: one for each full memtable.
-    pub(super) fn count_requests(&self, keyspaces: &Keyspaces) {
+    pub(super) fn count_rotation_requests(&self, keyspaces: &Keyspaces) {
         let full = Keyspace::ALL
             .iter()
             .filter(|&&space| keyspaces.is_full(space))
@@ -96,7 +97,7 @@ impl Backpressure {
     /// Seals full memtables in place of the busy worker. Returns whether the next batch may be written.
     fn make_room(&self, database: &Database, keyspaces: &Keyspaces) -> Result<bool, fjall::Error> {
         for space in Keyspace::ALL {
-            if keyspaces.is_full(space) && keyspaces.sealed_memtables(space) < MAX_SEALED {
+            if keyspaces.is_full(space) && keyspaces.sealed_memtables(space) < MAX_SEALED_MEMTABLES {
                 keyspaces.of(space).rotate_memtable()?;
             }
         }
@@ -108,16 +109,16 @@ impl Backpressure {
             self.requests.store(0, Release);
             return Ok(true);
         }
-        Ok(!keyspaces.any_oversized() && self.requests.load(Acquire) < MAX_REQUESTS)
+        Ok(!keyspaces.has_oversized_memtable() && self.requests.load(Acquire) < MAX_ROTATION_REQUESTS)
     }
 }
 
 impl Keyspaces {
-    /// Whether any keyspace's memtable has grown beyond `MAX_GROWTH` times its configured size.
-    fn any_oversized(&self) -> bool {
+    /// Whether any keyspace's memtable has grown beyond `MAX_MEMTABLE_GROWTH_FACTOR` times its configured size.
+    fn has_oversized_memtable(&self) -> bool {
         Keyspace::ALL
             .iter()
-            .any(|&space| self.active_octets(space) > MAX_GROWTH * memtable_octets(space))
+            .any(|&space| self.active_octets(space) > MAX_MEMTABLE_GROWTH_FACTOR * memtable_octets(space))
     }
 }
 

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The most table files that are kept open at a time.
-const OPEN_FILES: usize = 256;
+const MAX_OPEN_TABLE_FILES: usize = 256;
 /// The size in bytes of the cache for blocks of tables.
 const CACHE_OCTETS: u64 = 8 << 20;
 
@@ -61,7 +61,7 @@ pub(crate) fn read_tables(
 ) -> Result<(), StoreError> {
     let shared = ScanState {
         cache: Arc::new(Cache::with_capacity_bytes(CACHE_OCTETS)),
-        files: Arc::new(DescriptorTable::new(OPEN_FILES)),
+        files: Arc::new(DescriptorTable::new(MAX_OPEN_TABLE_FILES)),
     };
     // fjall numbers keyspaces from 1, in the order of their creation. `journal::keyspace` is the inverse.
     let number = 1 + Keyspace::ALL.iter().take_while(|other| **other != space).count() as u64;

@@ -28,19 +28,19 @@ use crate::{
 const TRAILER: [u8; 4] = *b"FJL\x03";
 
 /// The bytes that a batch takes in a journal, in addition to its items.
-const BATCH_FRAME: usize = 26;
+const BATCH_OVERHEAD_BYTES: usize = 26;
 /// The bytes that an item takes in a journal, in addition to its key and value.
-const ITEM_FRAME: usize = 21;
+const ITEM_OVERHEAD_BYTES: usize = 21;
 
 /// The largest plausible gap between the numbers of two consecutive batches. Only flushes and compactions use the numbers
 /// between.
-const MAX_STEP: u64 = 1 << 31;
+const MAX_BATCH_NUMBER_GAP: u64 = 1 << 31;
 
 /// No real store reaches this batch number, so a higher number means damage. At twice this number, fjall panics on every write.
-const MAX_NUMBER: u64 = 1 << 62;
+const MAX_BATCH_NUMBER: u64 = 1 << 62;
 
 /// The file name for the copy of a torn journal that [`Journals::repair`] keeps.
-const COPY: &str = "torn-journal";
+const TORN_JOURNAL_FILE: &str = "torn-journal";
 
 /// One atomic batch of changes, as parsed from a journal.
 struct Batch<'j> {
@@ -89,7 +89,7 @@ impl<'j> Batch<'j> {
     /// Whether the batch's number is plausible after the previous batch's number `last`. The checksum does not cover the
     /// number.
     fn follows(&self, last: Option<u64>) -> bool {
-        let numbers = last.map_or(0..MAX_NUMBER, |last| last + 1..last + MAX_STEP);
+        let numbers = last.map_or(0..MAX_BATCH_NUMBER, |last| last + 1..last + MAX_BATCH_NUMBER_GAP);
         numbers.contains(&self.number)
     }
 
@@ -221,7 +221,7 @@ impl Journals {
     pub(crate) fn repair(&self) -> io::Result<()> {
         for journal @ Journal { path, intact, .. } in &self.all {
             if self.newest.is_none() && journal.torn_octets() > 0 {
-                disk::write_file(&path.with_file_name(COPY), 0o600, &read(path)?)?;
+                disk::write_file(&path.with_file_name(TORN_JOURNAL_FILE), 0o600, &read(path)?)?;
             }
             OpenOptions::new().write(true).open(path)?.set_len(*intact)?;
             disk::make_durable(path)?;
@@ -294,8 +294,9 @@ pub(super) fn check_durable(dir: &Path) -> io::Result<()> {
 
 /// The bytes that a batch of these writes will take in a journal.
 pub(super) fn size(writes: &[Write]) -> u64 {
-    let item = |(key, value): &Write| ITEM_FRAME + key.bytes.len() + value.as_ref().map_or(0, Bytes::len);
-    (BATCH_FRAME + writes.iter().map(item).sum::<usize>()) as u64
+    let item =
+        |(key, value): &Write| ITEM_OVERHEAD_BYTES + key.bytes.len() + value.as_ref().map_or(0, Bytes::len);
+    (BATCH_OVERHEAD_BYTES + writes.iter().map(item).sum::<usize>()) as u64
 }
 
 /// The total size of all journal files, in bytes.
@@ -314,7 +315,7 @@ pub(super) fn newest(dir: &Path) -> io::Result<PathBuf> {
 /// Removes the copy of a torn journal. This must happen before new writes, or salvage would replace new records with older ones
 /// from the copy.
 pub(crate) fn remove_copy(dir: &Path) -> io::Result<()> {
-    match fs::remove_file(dir.join(COPY)) {
+    match fs::remove_file(dir.join(TORN_JOURNAL_FILE)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         removed => removed.and_then(|()| disk::sync_dir(dir)),
     }
@@ -331,7 +332,7 @@ pub(super) fn salvage(
 ) -> Result<(), StoreError> {
     let journals =
         journals(dir).map_err(|error| StoreError::Unreadable(format!("{}: {error}", dir.display())))?;
-    let copy = Some(dir.join(COPY)).filter(|copy| copy.exists());
+    let copy = Some(dir.join(TORN_JOURNAL_FILE)).filter(|copy| copy.exists());
     for path in journals.into_iter().chain(copy) {
         let octets = read(&path).unwrap_or_else(|error| {
             lost(format!("the changes in {}: {error}", path.display()));
@@ -542,10 +543,10 @@ mod tests {
     #[test]
     fn a_batch_with_a_number_that_is_too_high_is_torn() {
         for (batches, is_torn) in [
-            (vec![chunk(MAX_NUMBER - 1)], false),
+            (vec![chunk(MAX_BATCH_NUMBER - 1)], false),
             (vec![chunk(u64::MAX)], true),
-            (vec![chunk(1), chunk(MAX_STEP)], false),
-            (vec![chunk(1), chunk(MAX_STEP + 1)], true),
+            (vec![chunk(1), chunk(MAX_BATCH_NUMBER_GAP)], false),
+            (vec![chunk(1), chunk(MAX_BATCH_NUMBER_GAP + 1)], true),
         ] {
             assert_eq!(check(&[&batches]).1 != [0], is_torn);
         }

@@ -38,14 +38,14 @@ use crate::{
 };
 
 /// How often the recovery thread checks the database, and the minimum time between two attempts to reopen the database.
-const INTERVAL: Duration = Duration::from_secs(1);
+const RECOVERY_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval at which closing checks whether other threads have stopped using the database.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Failures that follow each other within this time are assumed to have the same cause.
-const SAME_CAUSE: Duration = Duration::from_secs(10 * 60);
+const SAME_CAUSE_WINDOW: Duration = Duration::from_secs(10 * 60);
 /// fjall does not say why its worker has failed. After this many failures on a disk with free space, the store concludes that
 /// lack of space is not the cause, and gives up.
-const MAX_UNEXPLAINED: u32 = 3;
+const MAX_UNEXPLAINED_FAILURES: u32 = 3;
 
 pub(crate) struct RecoveringEngine {
     shared: Arc<Shared>,
@@ -119,7 +119,7 @@ impl RecoveringEngine {
     }
 
     /// Returns the open database for a flush or a compaction. Fails if its worker thread is paused for lack of space.
-    fn with_worker(&self) -> Result<Arc<FjallEngine>, StoreError> {
+    fn require_running_worker(&self) -> Result<Arc<FjallEngine>, StoreError> {
         let engine = self.shared.ensure_writable(&mut self.shared.writer.lock());
         match engine {
             Ok(engine) if engine.worker == Worker::Running => Ok(engine),
@@ -208,7 +208,9 @@ impl Engine for RecoveringEngine {
         watch: &mut dyn FnMut(Keyspace) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, StoreError> {
         // No reference to the database is held during `watch`, which may wait for a write that needs to close the database.
-        reclaim_in_steps(watch, &|space| self.with_worker()?.reclaim_step(space, room))
+        reclaim_in_steps(watch, &|space| {
+            self.require_running_worker()?.reclaim_step(space, room)
+        })
     }
 
     fn has_many_tombstones(&self, space: Keyspace) -> bool {
@@ -218,19 +220,19 @@ impl Engine for RecoveringEngine {
     }
 
     fn compact(&self, space: Keyspace, room: u64) -> Result<(), StoreError> {
-        self.with_worker()?.compact(space, room)
+        self.require_running_worker()?.compact(space, room)
     }
 
     fn scrub(&self, room: &dyn Fn() -> u64, watch: &dyn Fn() -> ControlFlow<()>) -> Result<(), StoreError> {
         let engine = || match watch() {
-            ControlFlow::Continue(()) => self.with_worker(),
+            ControlFlow::Continue(()) => self.require_running_worker(),
             ControlFlow::Break(()) => Err(StoreError::Uncompacted("it was stopped".to_owned())),
         };
         super::scrub::run(self, &engine, room)
     }
 
     fn flush(&self) -> Result<(), StoreError> {
-        self.with_worker()?.flush()
+        self.require_running_worker()?.flush()
     }
 }
 
@@ -238,7 +240,7 @@ impl Shared {
     /// The loop of the recovery thread. Recovery cannot be left to the next write: the files of a failed compaction fill the
     /// disk until the database is reopened, and no mail is accepted while the disk is full.
     fn watch(&self, stopped: &mpsc::Receiver<()>) {
-        while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        while stopped.recv_timeout(RECOVERY_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             let writer = &mut *self.writer.lock();
 
             let round = catch_unwind(AssertUnwindSafe(|| {
@@ -298,7 +300,7 @@ impl Shared {
 
         self.gauge.measure();
         writer.count_failure(self.gauge.was_low());
-        if writer.unexplained_failures >= MAX_UNEXPLAINED {
+        if writer.unexplained_failures >= MAX_UNEXPLAINED_FAILURES {
             return Err(writer.give_up(format!("writes keep failing although the disk has room: {error}")));
         }
 
@@ -325,11 +327,11 @@ impl Shared {
         drop(engine);
 
         if worker == Worker::Running {
-            self.current.write().trees = trees.for_new_readers();
+            self.current.write().trees = trees.clone_for_new_readers();
             writer.old_readers = Arc::downgrade(&trees);
         }
 
-        let cut = journal::cut(&self.dir, failed_batch, trees.newest_unflushed());
+        let cut = journal::cut(&self.dir, failed_batch, trees.newest_unflushed_seqno());
         cut.map_err(|error| writer.give_up(error))?;
 
         // Truncating the journal has freed its preallocated space. Allocate that space again before another program takes it.
@@ -361,7 +363,7 @@ impl Shared {
         }
 
         let opened = FjallEngine::open_with(&self.dir, self.cache_bytes, worker);
-        writer.next_opening = Instant::now() + INTERVAL;
+        writer.next_opening = Instant::now() + RECOVERY_INTERVAL;
         let engine = match opened {
             Ok(engine) => Arc::new(engine),
             Err(error) if is_full(&error) && worker == Worker::Paused => return Err(StoreError::Full),
@@ -404,7 +406,7 @@ impl Writer {
     }
 
     fn count_failure(&mut self, was_space_low: bool) {
-        if self.last_failure.elapsed() > SAME_CAUSE {
+        if self.last_failure.elapsed() > SAME_CAUSE_WINDOW {
             self.unexplained_failures = 0;
             self.tried_with = 0;
         }

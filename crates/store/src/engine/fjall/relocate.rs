@@ -2,7 +2,7 @@
 //!
 //! fjall can do this itself, but then any compaction copies the live part of all such files before it deletes the first file.
 //! With less free space than that, the process ends, and the next start runs the same compaction again. So fjall's own copying
-//! is turned off ([`STALENESS`](super::STALENESS)), and a compaction filter copies only as much as there is space for.
+//! is turned off ([`VALUE_FILE_STALENESS_THRESHOLD`](super::VALUE_FILE_STALENESS_THRESHOLD)), and a compaction filter copies only as much as there is space for.
 
 use std::{collections::HashSet, fs};
 
@@ -14,11 +14,11 @@ use parking_lot::Mutex;
 
 use lsm_tree::blob_tree::FragmentationMap;
 
-use super::{files, no_room};
+use super::{files, no_room_error};
 use crate::{engine::StoreError, key::Keyspace};
 
-/// A value file is emptied when at least 1/`GARBAGE_PART` of its bytes is garbage.
-const GARBAGE_PART: u64 = 4;
+/// A value file is emptied when at least 1/`MIN_GARBAGE_DIVISOR` of its bytes is garbage.
+const MIN_GARBAGE_DIVISOR: u64 = 4;
 
 /// The most bytes that one compaction copies. That takes some seconds, during which flushes wait. A value file has at most 64
 /// MiB.
@@ -27,7 +27,7 @@ pub(super) const MAX_COPIED_OCTETS: u64 = 256 << 20;
 /// Tracks which value files the next compaction of a keyspace empties.
 #[derive(Default)]
 pub(super) struct Relocation {
-    next: Mutex<Option<Emptying>>,
+    next: Mutex<Option<ValueFilesToEmpty>>,
     /// Files that were emptied but still exist, because a snapshot needs them.
     emptied: Mutex<HashSet<u64>>,
 }
@@ -36,7 +36,7 @@ pub(super) struct Relocation {
 impl std::panic::RefUnwindSafe for Relocation {}
 
 /// The value files whose live values one compaction copies, and the tree that they belong to.
-struct Emptying {
+struct ValueFilesToEmpty {
     tree: AnyTree,
     files: HashSet<u64>,
 }
@@ -65,7 +65,7 @@ impl Relocation {
                 fs::metadata(file.path()).map_err(|error| StoreError::Uncompacted(error.to_string()))?;
             let octets = metadata.len();
             let garbage = garbage_of_one.stale_bytes();
-            if garbage >= octets / GARBAGE_PART {
+            if garbage >= octets / MIN_GARBAGE_DIVISOR {
                 files.push((octets.saturating_sub(garbage), id));
             }
         }
@@ -76,7 +76,7 @@ impl Relocation {
         for &(live, id) in &files {
             match left.checked_sub(live) {
                 Some(rest) => left = rest,
-                None if chosen.is_empty() => return Err(no_room(space, live, room)),
+                None if chosen.is_empty() => return Err(no_room_error(space, live, room)),
                 None => break,
             }
             chosen.insert(id);
@@ -87,7 +87,7 @@ impl Relocation {
     /// Makes the next compaction empty these value files.
     pub(super) fn begin(&self, tree: &AnyTree, files: HashSet<u64>) {
         let tree = tree.clone();
-        *self.next.lock() = Some(Emptying { tree, files });
+        *self.next.lock() = Some(ValueFilesToEmpty { tree, files });
     }
 
     /// Called after the compaction that [`Self::begin`] prepared. If the compaction succeeded, its files are not chosen again.
@@ -105,14 +105,14 @@ impl Factory for Relocation {
     }
 
     fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::new(Copier(self.next.lock().take()))
+        Box::new(ValueCopyFilter(self.next.lock().take()))
     }
 }
 
 /// The compaction filter that rewrites the values in the chosen files. With `None`, it keeps every item unchanged.
-struct Copier(Option<Emptying>);
+struct ValueCopyFilter(Option<ValueFilesToEmpty>);
 
-impl CompactionFilter for Copier {
+impl CompactionFilter for ValueCopyFilter {
     fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> CompactionFilterResult {
         let Some(emptying) = self.0.as_ref().filter(|_| item.is_indirection()) else {
             return Ok(Verdict::Keep);
@@ -130,7 +130,7 @@ impl CompactionFilter for Copier {
     }
 }
 
-impl Emptying {
+impl ValueFilesToEmpty {
     /// Reads the value of an item, if that value lies in one of the files that are being emptied.
     fn value(&self, item: &ItemAccessor<'_>) -> Result<Option<fjall::UserValue>, fjall::LsmError> {
         // The item does not say which file holds its value, so look up its pointer in the tree.

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use fjall::AbstractTree as _;
 
 use super::{
-    FjallEngine, journal, memtable_octets, no_room, relocate::MAX_COPIED_OCTETS, uncompacted, unused_key,
+    FjallEngine, compaction_error, journal, memtable_octets, no_room_error, relocate::MAX_COPIED_OCTETS,
+    unused_key,
 };
 use crate::{
     engine::{Engine, Group, StoreError},
@@ -14,7 +15,7 @@ use crate::{
 };
 
 /// The most filler values written to force a new journal. Together they are larger than a journal.
-const MAX_FILLERS: usize = 80;
+const MAX_FILLER_VALUES: usize = 80;
 /// The longest pause between two checks whether old snapshots are gone. The snapshot of a backup can last for hours.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 
@@ -33,7 +34,7 @@ pub(super) fn run(
 
     // fjall begins a new journal only at a flush that finds the old journal full, so fill it with dummy values.
     let filler = Bytes::from(vec![0xff; memtable_octets(Keyspace::Meta) as usize]);
-    for _ in 0..MAX_FILLERS {
+    for _ in 0..MAX_FILLER_VALUES {
         if journal::newest(&dir).map_err(failed)? != old_journal {
             break;
         }
@@ -95,13 +96,13 @@ impl FjallEngine {
         let chosen = self.files_that_fit(space, files, room)?;
         if let Some((_, relocation)) = self.relocations.iter().find(|(own, _)| *own == space) {
             relocation.begin(&keyspace.tree, chosen.clone());
-            let compacted = keyspace.major_compact().map_err(uncompacted);
+            let compacted = keyspace.major_compact().map_err(compaction_error);
             relocation.end(chosen, compacted.is_ok());
             compacted?;
         }
 
         // fjall deletes an emptied value file only in the next compaction, so compact once more.
-        keyspace.major_compact().map_err(uncompacted)?;
+        keyspace.major_compact().map_err(compaction_error)?;
         let version = keyspace.tree.current_version();
         let before = files.len();
         files.retain(|id| version.blob_files.contains_key(*id));
@@ -130,7 +131,7 @@ impl FjallEngine {
             let bytes = fs::metadata(file.path()).map_err(failed)?.len();
             match left.checked_sub(bytes) {
                 Some(rest) => left = rest,
-                None if chosen.is_empty() => return Err(no_room(space, bytes, room)),
+                None if chosen.is_empty() => return Err(no_room_error(space, bytes, room)),
                 None => break,
             }
             chosen.insert(id);

@@ -41,7 +41,7 @@ impl Trees {
 
     /// A new handle to the same trees with its own reference count, so that earlier readers can be counted apart from later
     /// ones.
-    pub(super) fn for_new_readers(&self) -> Arc<Self> {
+    pub(super) fn clone_for_new_readers(&self) -> Arc<Self> {
         Self::new(self.all.clone())
     }
 
@@ -82,7 +82,7 @@ impl Trees {
     }
 
     /// The sequence number of the newest batch that is still only in a memtable and the journal, and not yet in a table.
-    pub(super) fn newest_unflushed(&self) -> Option<SeqNo> {
+    pub(super) fn newest_unflushed_seqno(&self) -> Option<SeqNo> {
         self.all
             .iter()
             .filter_map(AnyTree::get_highest_memtable_seqno)

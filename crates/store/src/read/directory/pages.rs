@@ -2,12 +2,12 @@
 
 use message::id::TenantId;
 
-use super::{COMPARED_OCTETS, DirectoryRecord, find_end_of_unreadable};
+use super::{BISECTED_KEY_BYTES, DirectoryRecord, find_end_of_unreadable};
 use crate::{
     engine::StoreError,
     key::{
         Damaged, Key, KeyRange, Keyspace, Partition, TableId,
-        access::{CREDENTIALS, ROLES, SECOND_FACTORS, validity_tables},
+        access::{CREDENTIALS, ROLES, SECOND_FACTORS, credential_validity_tables},
         directory::{ACCOUNTS, ADDRESSES, DOMAIN_NAMES, DOMAINS, TENANT_NAMES, TENANTS},
         organisation::{FACTOR_RULES, SELF_SERVICE_RULES},
         people::{ALIAS_DOMAINS, GLOBAL_SCRIPTS, SENDER_RULES},
@@ -134,7 +134,7 @@ fn access_tables() -> impl Iterator<Item = TableId> {
         *FACTOR_RULES,
         *SELF_SERVICE_RULES,
     ];
-    tables.into_iter().chain(validity_tables())
+    tables.into_iter().chain(credential_validity_tables())
 }
 
 fn wanted_tables() -> impl Iterator<Item = TableId> {
@@ -158,6 +158,6 @@ fn find_next_scan_start(tenant: TenantId, after: &[u8]) -> Option<Vec<u8>> {
     before.kind -= 1;
 
     let mut place = before.prefix(tenant, Partition::OF_TENANT).to_vec();
-    place.resize(COMPARED_OCTETS, u8::MAX);
+    place.resize(BISECTED_KEY_BYTES, u8::MAX);
     Some(place.max(after.to_vec()))
 }

@@ -96,7 +96,7 @@ fn many_small_batches_do_not_deadlock_a_busy_worker() {
 #[test]
 fn large_batches_wait_so_that_memory_stays_bounded() {
     let most = with_blocked_worker(Keyspace::Blob, 1 << 20, 70);
-    let one = memtable_octets(Keyspace::Blob) * MAX_GROWTH + (2 << 20);
-    let bound = one * (MAX_SEALED as u64 + 1);
+    let one = memtable_octets(Keyspace::Blob) * MAX_MEMTABLE_GROWTH_FACTOR + (2 << 20);
+    let bound = one * (MAX_SEALED_MEMTABLES as u64 + 1);
     assert!(most < bound, "{most} octets, at most {bound}");
 }
