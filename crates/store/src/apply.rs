@@ -21,7 +21,8 @@ use crate::{
 pub use change::Change;
 pub use rejected::Rejected;
 
-/// The most keys that one command may write; larger work is left to [`Reap`](crate::command::Reap).
+/// The most keys that one command may write. Larger deletions are done later, in steps, by the garbage collection command
+/// [`Reap`](crate::command::Reap).
 pub const MAX_WRITES: usize = 9216;
 /// The maximum total size, in bytes, of the keys and values that one command may write.
 pub const MAX_WRITE_OCTETS: usize = 8 << 20;
@@ -79,8 +80,8 @@ impl<'r> Transaction<'r> {
     }
 
     pub(crate) fn check_size(&self) -> Result<(), Rejected> {
-        // Writes to the thread tables are not counted: a caller that splits work into commands cannot know how many Message-IDs
-        // are new to an account.
+        // Writes to the tables of conversation threads do not count towards the size limits: a caller that splits its work into
+        // commands cannot know how many of these writes each message causes.
         let counted = self.writes.iter().filter(|(key, _)| !is_thread_table_key(key));
         let keys = counted.clone().count();
         let octets: usize = counted.map(write_size_bytes).sum();

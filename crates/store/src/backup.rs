@@ -54,20 +54,22 @@ use crate::{
 
 /// The format number of a backup directory.
 const FORMAT: u32 = 2;
-/// The format number of a directory with [`BackupContent::RecordsOnly`]. Versions that do not know such backups must refuse
-/// them: they would mistake the records of objects for the objects' content.
+/// The format number of a backup directory with [`BackupContent::RecordsOnly`], whose backups only refer to the objects in the S3
+/// bucket. Older versions must refuse such a directory: they would mistake those references for the objects' content.
 const RECORDS_ONLY_FORMAT: u32 = 1002;
 const FORMAT_TITLE: &str = "angarium backup format ";
 const SUBDIRECTORIES: [&str; 2] = ["segments", "manifests"];
 /// The bytes that a backup leaves free on its disk, which may also be the disk of the store.
 const MIN_FREE_DISK_BYTES: u64 = 64 << 20;
 
-/// How much the backups in a directory contain. All backups in one directory are of the same kind.
+/// Whether the backups in a directory include the message data that is in the S3 bucket. All backups in one directory are of the
+/// same kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackupContent {
     /// All records and all message data, including the objects in the S3 bucket.
     Everything,
-    /// The records, but of the objects in the S3 bucket only the names. A restored store needs the same bucket.
+    /// The backup has all records, but only the names of the objects in the S3 bucket, not their content. A store that is
+    /// restored from this backup needs the same bucket.
     RecordsOnly,
 }
 
@@ -82,11 +84,11 @@ pub struct Manifest {
     pub at: Timestamp,
     /// The number of records in the backup.
     pub records: u64,
-    /// The segments of the backup, in the order of their keys.
+    /// The segment files that hold the backup's records, in the order of their keys.
     pub parts: Vec<Part>,
 }
 
-/// A manifest's entry for one segment of the backup.
+/// A manifest's entry for one segment file of the backup, with the file's name, checksum and size.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
     /// The name of the segment's file.
@@ -160,7 +162,8 @@ pub enum BackupError {
     /// The restored store cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
-    /// The backup is complete, but the master key and the saved keys do not decrypt its messages.
+    /// The backup is complete, but its test has failed: the master key and the encryption keys saved with the backup do not
+    /// decrypt its messages.
     #[error("the backup is complete, but its mail cannot be decrypted: {0}")]
     Unproven(BlobError),
     /// The caller's progress callback stopped the work. The next backup reuses the segments written so far.
@@ -237,8 +240,8 @@ impl BackupDir {
         Self::open_with_read_only_fallback(dir, &[ErrorKind::ReadOnlyFilesystem, ErrorKind::PermissionDenied])
     }
 
-    /// Opens and locks the backups. If opening the lock file for writing fails with an error in `read_only`, it is opened for
-    /// reading only.
+    /// Opens and locks a backup directory. If the lock file cannot be opened for writing, and the error is one of those in
+    /// `read_only`, the lock file is opened for reading instead.
     fn open_with_read_only_fallback(dir: &Path, read_only: &[ErrorKind]) -> Result<Self, BackupError> {
         let content = content_of(dir)?;
         let path = dir.join("lock");
@@ -297,7 +300,8 @@ fn segment_path(dir: &Path, name: &str) -> PathBuf {
 pub fn prepare(dir: &Path, content: BackupContent) -> Result<(), BackupError> {
     let found = match (content_of(dir), content) {
         (Ok(found), _) => found,
-        // Nothing to prepare: taking the backup creates the directory, or reports what is wrong with it.
+        // No preparation is needed for a complete backup: taking the backup creates the directory, or reports what is wrong with
+        // the directory.
         (Err(_), BackupContent::Everything) => content,
         (Err(_), BackupContent::RecordsOnly) => BackupDir::create(dir, content)?.content,
     };
@@ -335,8 +339,8 @@ pub fn list(dir: &Path) -> Result<(Vec<Manifest>, Vec<PathBuf>), BackupError> {
     list_at(dir, END_OF_TIME)
 }
 
-/// Lists backups like [`list`], but knows the time `now`. If an earlier version has dated a backup after `now`, its clock was
-/// wrong, and the order takes that into account.
+/// Lists the backups in a directory like [`list`], the oldest first. `now` is the current time: a backup by an earlier version
+/// that is dated after `now` was made with a wrong clock, and is not sorted by its date alone.
 pub fn list_at(dir: &Path, now: Timestamp) -> Result<(Vec<Manifest>, Vec<PathBuf>), BackupError> {
     content_of(dir)?;
     let mut paths = entries(&dir.join("manifests"))?;
@@ -390,7 +394,8 @@ pub fn prune(dir: &Path, keep: usize) -> Result<(usize, u64), BackupError> {
     Ok((count, delete(&target, old, kept)?))
 }
 
-/// The backups in a directory, the oldest first. Fails if a manifest or the order is damaged, because nothing may be deleted then.
+/// Lists the backups in a directory, the oldest first. Fails if a manifest or the file `order` is damaged, because no backup may
+/// be deleted then.
 fn list_undamaged(dir: &Path) -> Result<Vec<Manifest>, BackupError> {
     require_intact_order(dir)?;
     let (intact, damaged) = list(dir)?;

@@ -39,14 +39,15 @@ pub(crate) use self::{
 pub use crate::record::blob::BlobRef;
 use crate::{engine::StoreError, record::trail::Headline};
 
-/// A blob that has been written completely, ready to go into the command that refers to it.
+/// A blob (the data of a message) whose writing is complete. The value goes into the command that stores the reference to the
+/// blob. "Sealed" here means complete, not encrypted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealedBlob {
     /// The reference to the blob that records will store.
     pub blob: BlobRef,
     /// The blob's last chunk in its stored form. It is written together with the command.
     pub last_chunk: Bytes,
-    /// The header fields for the message's delivery history, taken from the first chunk.
+    /// The message's Subject and Message-ID, taken from the first chunk, to be recorded in the message's delivery history.
     pub headline: Headline,
 }
 

@@ -297,7 +297,7 @@ impl Command {
 
     /// Whether the outcome is stored under the command's id, so that a repeated command returns the first outcome.
     ///
-    /// `Accept`, `Append` and `Settle` recognise a repetition by the history of the message, which saves two records for each
+    /// `Accept`, `Append` and `Settle` recognise a repetition by the message's delivery history, which saves two records for each
     /// message. The other commands that store no outcome are simply applied again.
     #[must_use]
     pub const fn keeps_result(&self) -> bool {

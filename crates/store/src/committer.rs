@@ -51,7 +51,8 @@ pub(crate) struct Committer {
     pub(crate) core: Arc<Core>,
     /// The sequence number of the last command that was written.
     pub(crate) sequence: u64,
-    /// Whether the engine could take the last batch in time.
+    /// Whether the storage engine was ready for the last batch within the time limit. If not, commands are refused until the
+    /// engine is ready again.
     pub(crate) has_room: bool,
     /// Deletions of chunks that could not be written yet. They are added to the next batch.
     pub(crate) deferred: Writes,
@@ -235,8 +236,8 @@ impl<'c> Batch<'c> {
                 Ok(None)
             }
             Task::Discard { upload, chunks } => {
-                // If the upload marker is gone, the blob was accepted or has been discarded already. If the marker is
-                // unreadable, the cleanup is left to the next start.
+                // An unfinished upload has a marker record. If the marker is gone, the blob was accepted or already discarded, so
+                // its chunks are left alone. If the marker is unreadable, the cleanup is left to the next start.
                 if let Ok(Some(_)) = self.read(upload) {
                     let keys = chunks.iter().chain([upload]);
                     self.extend(keys.map(|key| (key.clone(), None)));
@@ -337,7 +338,8 @@ impl<'c> Batch<'c> {
 
         if !self.writes.is_empty() {
             let writes = self.take_writes();
-            // A batch without commands has only chunks of uploads or their deletions. The sync of a later command covers them.
+            // Sync only if the batch has commands. Otherwise it only writes or deletes chunks of unfinished uploads, which the
+            // sync of a later command makes durable.
             let sync = self.commands > 0;
             let start = Instant::now();
             let octets = writes

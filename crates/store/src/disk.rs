@@ -150,13 +150,15 @@ const DIRECT_IO_ALIGNMENT_BYTES: usize = 64 << 10;
 /// still fails. Making a copy, by contrast, can be tried any number of times.
 pub fn make_durable(path: &Path) -> io::Result<()> {
     let Err(why) = check_durable(path) else {
-        // The file may be a copy made by a process that was killed before it had synced the directory.
+        // The content is durable, but sync the directory too: an earlier process may have replaced the file by a copy, and been
+        // killed before it synced the directory.
         return path.parent().map_or(Ok(()), sync_dir);
     };
     let mut cached = File::open(path)?;
     tracing::warn!(path = %path.display(), %why, "data of an earlier process is not on the disk: writing it again");
 
-    // Copying from `File` to `File` would let the kernel share the blocks instead of writing them, which `NewFile` prevents.
+    // Write the copy through `NewFile`. In a direct copy from `File` to `File`, the kernel might share the old disk blocks
+    // (reflink) instead of writing the data again.
     let mut copy = NewFile::create(path, cached.metadata()?.mode())?;
     io::copy(&mut cached, &mut copy)?;
 

@@ -37,7 +37,8 @@ pub struct Committed {
 }
 
 impl Feed {
-    /// Wraps a group from the channel. An empty group stands for changes that this node has missed or cannot decode.
+    /// Converts a group of committed commands from the broadcast channel into an item of the feed. An empty group means that this
+    /// node has missed changes or cannot decode them.
     fn of(group: Arc<Vec<Committed>>) -> Self {
         if group.is_empty() {
             return Self::Lagged(1);

@@ -9,7 +9,8 @@ pub(crate) const ENCRYPTED_FORMAT: u32 = 1005;
 /// The current format of an encrypted store that also [encrypts its records](crate::sealing).
 pub(crate) const SEALED_FORMAT: u32 = 1105;
 
-/// Format 4 is the current format without decoded base64 in chunks. Its conversion only writes the new format number.
+/// Store format 4, which differs from the current format only in that message chunks never hold decoded base64. Converting such a
+/// store only writes the new format number.
 pub(crate) const FORMAT_4: u32 = 4;
 const ENCRYPTED_FORMAT_4: u32 = 1004;
 const SEALED_FORMAT_4: u32 = 1104;
@@ -20,7 +21,8 @@ pub(crate) const FORMAT_3: u32 = 3;
 /// The format number of a data directory whose records are in a [remote](crate::open::remote) engine.
 pub(crate) const REMOTE_FORMAT: u32 = 3000;
 
-/// The current equivalent of a format that this version reads without converting records; `None` for any other format.
+/// Maps a format number to the current format of the same kind (plain or encrypted), if this version reads that format without
+/// converting records. Returns `None` for any other format.
 pub(crate) const fn current_equivalent_format(format: u32) -> Option<u32> {
     match format {
         FORMAT | FORMAT_4 => Some(FORMAT),

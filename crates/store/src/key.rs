@@ -126,17 +126,18 @@ pub enum Keyspace {
     Meta,
     /// Tenants, domains, accounts, aliases, bans.
     Directory,
-    /// Messages that are not delivered yet, their recipients, and the due index.
+    /// The mail queue: messages that are not delivered yet, their recipients, and the index of recipients by due time.
     Spool,
     /// Mailboxes, their messages, usage and limits.
     Mailbox,
     /// The data of messages.
     Blob,
-    /// The history of messages, and the audit log.
+    /// The delivery history of messages, and the audit log.
     Trail,
     /// The stored outcomes that make commands idempotent.
     Once,
-    /// The immutable summary of each message in a mailbox, and other records such as the items of collections.
+    /// The immutable IMAP summary (envelope and body structure) of each message in a mailbox, and other records such as calendar
+    /// events and contacts.
     Summary,
 }
 
@@ -249,7 +250,7 @@ const PARTITIONS: u16 = 256;
 pub const SYSTEM_TENANT: TenantId = TenantId::new(0);
 
 impl Partition {
-    /// The partition of records of a tenant as a whole.
+    /// The partition for records that belong to a tenant as a whole, and not to one account or node.
     pub const OF_TENANT: Self = Self(0);
 
     /// The partition of an account and its mailboxes.

@@ -14,7 +14,8 @@ use crate::{
 /// The text before the format number in the file `format`.
 pub(crate) const FORMAT_TITLE: &str = "angarium store format ";
 
-/// The folder in the data directory that holds a sequence mark for each shard.
+/// The folder in the data directory that has a file for each shard, with the sequence number of the newest command seen in that
+/// shard.
 pub(crate) const SHARD_MARKS: &str = "marks";
 
 /// The reason why a store cannot be opened.
@@ -116,7 +117,8 @@ pub(crate) struct Layout {
     pub(crate) mark: PathBuf,
     /// A marker file that exists while the store is being converted to the current format.
     pub(crate) upgrade: PathBuf,
-    /// A folder that exists while a member of a cluster replaces its store by the snapshot in this folder.
+    /// The path of the folder with a complete copy of another cluster member's store. The folder exists only while that copy is
+    /// replacing this member's store.
     pub(crate) snapshot: PathBuf,
     /// The folder with the engine's files.
     pub(crate) store: PathBuf,
@@ -179,8 +181,9 @@ impl Layout {
                 found,
                 known: FORMAT,
             }),
-            // The file `format` is written last when a store is created, and the file `mark` gets content only once a command
-            // is durable. So without `format`, a non-empty `mark` means damage, and an empty one an unfinished creation.
+            // The file `format` is missing. It is written last when a store is created, whereas the file `mark` (the newest
+            // durable sequence number) gets content only after the first command. So a non-empty `mark` means that the store is
+            // damaged, and an empty one that its creation was not finished.
             Err(error) if error.kind() == ErrorKind::NotFound => match fs::metadata(&self.mark) {
                 Ok(mark) if mark.len() > 0 => Err(OpenError::damaged(&path, "the file is missing")),
                 _ => Ok(None),

@@ -84,7 +84,8 @@ impl Mark {
         Ok(first?.max(second?).unwrap_or(0))
     }
 
-    /// Runs `change` on the mark. A failure is only logged, and only if it is the first of consecutive failures.
+    /// Runs `change`, which writes or syncs the file with the sequence number. A failure is only logged, and only if it is the
+    /// first of consecutive failures.
     pub(crate) fn update(&mut self, change: impl FnOnce(&mut Self) -> io::Result<()>) {
         let changed = change(self);
         if let Err(error) = &changed
@@ -112,7 +113,8 @@ impl Mark {
         self.file.sync_data()
     }
 
-    /// Sets both slots to a sequence number that may be lower than before, after the administrator has accepted a loss.
+    /// Overwrites both copies of the sequence number in the file, even with a lower number. Used after the administrator has
+    /// accepted a loss of data.
     pub(crate) fn reset(&mut self, sequence: u64) -> io::Result<()> {
         for offset in SLOT_OFFSETS {
             self.file.write_all_at(&encode(sequence), offset)?;

@@ -50,7 +50,7 @@ use crate::{
     view::View,
 };
 
-/// The tables about access that are loaded into [`NewerRecords::view`].
+/// The tables with accounts, credentials and other access rights that are loaded into [`NewerRecords::view`].
 const ACCESS_TABLES: &[&dyn AnyTable] = &[
     &ACCESS_EPOCHS,
     &ACCOUNT_ERASURES,
@@ -90,7 +90,7 @@ pub enum NewerStoreError {
     /// The store is damaged, so records about accounts or credentials may be lost.
     #[error("it is damaged ({0})")]
     Damaged(String),
-    /// The store's identity differs from the identity in the backup.
+    /// The store belongs to another server: its random identity record differs from that in the backup.
     #[error("it is the store of another server than the backup")]
     OtherServer,
     /// The store has fewer commands than the backup.
@@ -112,7 +112,8 @@ pub enum NewerStoreError {
     Store(#[from] StoreError),
 }
 
-/// A store that may be newer than a backup. None of its records has been read yet.
+/// The store that a restore is about to replace, which may have changes from after the backup. It is read to learn which
+/// credentials were revoked since; nothing has been read yet.
 pub struct NewerStore(Source);
 
 enum Source {
@@ -124,7 +125,8 @@ enum Source {
     Database(Box<dyn Snapshot>),
 }
 
-/// The records about access, read from a store that descends from a backup.
+/// The records of accounts, credentials and other access rights, read from the store that a restore replaces. They show what was
+/// revoked since the backup.
 #[non_exhaustive]
 pub struct NewerRecords {
     /// A view with the tenants, accounts, profiles, credentials, devices, legal holds and collections, and the files that were
@@ -166,8 +168,9 @@ impl NewerStore {
         Self(Source::Database(snapshot))
     }
 
-    /// Reads the records about access, and the records of the items in `files`. `restored` is the unchanged store from the
-    /// backup, and `backup` is its sequence number. The keys of `restored` also decrypt the newer store. Blocks.
+    /// Reads the records of accounts, credentials and other access rights, and the records of the items in `files`. `restored` is
+    /// the unchanged store from the backup, and `backup` is its sequence number. The keys of `restored` also decrypt the newer
+    /// store. Blocks.
     ///
     /// # Errors
     /// Fails if the records cannot be read, or if the store does not descend from the backup.
@@ -226,7 +229,7 @@ fn read_directory(
         if !is_wanted(&key) {
             return Ok(());
         }
-        // Of the audit log, only the keys are needed.
+        // Drop the values of audit log entries. Only their keys are needed, to check that this store descends from the backup.
         let value = value.map(|value| if AUDIT.has(&key) { Bytes::new() } else { value });
         engine.write(Group::new(vec![(key, value)], false))
     };
@@ -265,14 +268,16 @@ fn read_directory(
     Ok(engine.snapshot())
 }
 
-/// Fails unless `newer` once had the state of `restored`, whose sequence number is `backup`.
+/// Fails unless the store `newer` descends from the backup, which means that it once had exactly the state of `restored`.
+/// `backup` is the backup's sequence number.
 fn require_descent_from_backup(newer: &View, restored: &View, backup: u64) -> Result<(), NewerStoreError> {
     let found = sequence::decode(newer.get(&sequence::key())?)?;
     if found == 0 || newer.has(&restoring_key())? {
         return Err(NewerStoreError::Missing);
     }
 
-    // The key for decoys identifies a store: a store gets this random record at its first start, and never changes it.
+    // The secret for fake SCRAM salts ("decoy key") serves as the identity of a store: a store gets this random record at its
+    // first start, and never changes it.
     let identity = restored.get(&decoy_key())?;
     if identity.is_some() && newer.get(&decoy_key())? != identity {
         return Err(NewerStoreError::OtherServer);
@@ -286,7 +291,8 @@ fn require_descent_from_backup(newer: &View, restored: &View, backup: u64) -> Re
     let audit_log = AUDIT.of_tenant(SYSTEM_TENANT);
     let is_continued = match restored.first_key(audit_log.clone())? {
         Some(last_entry) if newer.has(&last_entry)? => true,
-        // The entry is missing. It has merely expired if the log has no older entry either. Older entries have greater keys.
+        // The newer store lacks the backup's last audit entry. That is harmless only if the entry has expired, in which case no
+        // older entry is left either. Older entries have greater keys.
         Some(last_entry) => {
             let older = newer.first_key(audit_log.starting(last_entry.bytes))?;
             identity.is_some() && older.is_none()
@@ -299,8 +305,8 @@ fn require_descent_from_backup(newer: &View, restored: &View, backup: u64) -> Re
     Ok(())
 }
 
-/// Fails if any record about access is damaged. Most reads treat a damaged record as missing, which here would revoke a valid
-/// credential.
+/// Fails if any record of accounts, credentials or other access rights is damaged. Most reads treat a damaged record as missing,
+/// which here would revoke a valid credential.
 fn require_intact_records(newer: &View) -> Result<(), NewerStoreError> {
     for table in ACCESS_TABLES {
         for row in table.rows(newer)? {

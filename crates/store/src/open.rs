@@ -69,7 +69,8 @@ pub fn mark_encrypted(dir: &Path) -> Result<(), OpenError> {
     }
 }
 
-/// An open data directory: its engine, its sequence mark, its gauge of free space and its lock.
+/// An open data directory: its storage engine, the file with the newest durable sequence number, the monitor of free disk space,
+/// and the directory's lock.
 pub(crate) struct Opened<E> {
     pub(crate) engine: E,
     pub(crate) mark: Mark,
@@ -80,9 +81,9 @@ pub(crate) struct Opened<E> {
 
 /// Opens or creates the store in a data directory.
 ///
-/// Lost commands are detected by comparing the sequence mark, which says how many commands were durable, first with the
-/// journals and then with the opened engine. The journals are repaired only after the first comparison, so that a store refused
-/// there stays unchanged for salvage.
+/// Lost commands are detected by comparing the file `mark`, which says how many commands were durable, first with the journals
+/// and then with the opened engine. The journals are repaired only after the first comparison, so that a store refused there
+/// stays unchanged for salvage.
 pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened<FjallEngine>, OpenError> {
     let start = Instant::now();
     let layout = Layout::of(dir);

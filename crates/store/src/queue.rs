@@ -70,7 +70,8 @@ pub(crate) struct Queue {
     waiting: Mutex<Waiting>,
     /// Wakes the committer thread when a task arrives or the queue is closed.
     filled: Condvar,
-    /// Wakes an async consumer when a task arrives. A replica has such a consumer instead of a committer thread.
+    /// Wakes the async task that reads this queue when work arrives. A cluster replica has such a task instead of a committer
+    /// thread.
     notify: Notify,
     closing: Notify,
 }

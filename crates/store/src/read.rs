@@ -62,7 +62,7 @@ pub struct Page<T, Cursor = Vec<u8>> {
     pub next: Option<Cursor>,
 }
 
-/// Reads the record at a key. A damaged record is reported to the view, and returned as an error.
+/// Reads the record at a key. A damaged record is counted and logged, and returned as an error.
 pub fn record<R: Record>(view: &View, key: &Key) -> Result<Option<R>, ReadError> {
     let Some(octets) = view.get(key)? else {
         return Ok(None);

@@ -45,10 +45,11 @@ use crate::{
 /// How far the counters of UIDs, UIDVALIDITY, MODSEQ and document ids are advanced when their newest values may be lost, so
 /// that no value that a client has seen is given to another message.
 const COUNTER_ADVANCE: u32 = 1 << 20;
-/// The extra advance for each second of a backup's age. With it, a second restore of the same backup also skips the values that
-/// were used after the first restore.
+/// How much further the UID and MODSEQ counters are advanced for each second of a restored backup's age. So a second restore of
+/// the same backup also skips the values that were used after the first restore.
 const ADVANCE_PER_SECOND: u64 = 4;
-/// The limit for the extra advance by a backup's age, because a wrong clock can make the age huge.
+/// The most by which a backup's age may add to the advance of the UID and MODSEQ counters, because a wrong clock can make the age
+/// huge.
 const MAX_ADVANCE_FOR_AGE: u64 = 1 << 29;
 
 /// Whether a record is derived from other records, so that [`rebuild`] computes it again.

@@ -44,7 +44,8 @@ const MAX_DEFERRED_CHUNK_DELETIONS: usize = 4096;
 /// The delay between two attempts to write on a full disk.
 const FULL_DISK_PAUSE: Duration = Duration::from_millis(200);
 
-/// The first byte of an encrypted list of changes. A plain list begins with its length instead, which is never 0.
+/// The first byte of an encrypted list of change notifications in the replicated log. An unencrypted list begins with its length
+/// instead, which is never 0.
 const SEALED_CHANGES: u8 = 0;
 const CHANGES_CONTEXT: &[u8] = b"changes";
 
@@ -65,7 +66,8 @@ pub struct Replica(pub(crate) Arc<Core>);
 #[derive(Debug)]
 pub struct TaskList(Vec<Arc<Task>>);
 
-/// The answers to the first tasks of a [`TaskList`]. Tasks that did not fit into the log entry have no answer yet.
+/// The leader's answers to the tasks of a [`TaskList`], in order. There may be fewer answers than tasks: the tasks that did not
+/// fit into the log entry have no answer yet.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct TaskAnswers {
     count: usize,
@@ -77,7 +79,8 @@ pub struct TaskAnswers {
 #[derive(Debug, Default)]
 pub struct PendingTasks(VecDeque<(Arc<Task>, oneshot::Sender<Reply>)>);
 
-/// The writes and changes of a group of tasks, as the leader has evaluated them. Every node applies the same bytes.
+/// The result of the leader's execution of a group of tasks: the writes to the store, and the change notifications. Every node
+/// applies the same bytes.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct EvaluatedGroup {
     writes: Vec<Write>,
@@ -87,7 +90,8 @@ pub struct EvaluatedGroup {
     sequence: u64,
 }
 
-/// A group of tasks that the leader is evaluating. The previous group must have been written already, or be abandoned for good.
+/// A group of tasks that the cluster's leader is executing in memory, to compute their writes and answers for the replicated log.
+/// The previous group must have been written already, or be abandoned for good.
 pub struct Evaluation<'r>(Batch<'r>);
 
 impl Replica {
@@ -127,7 +131,7 @@ impl Replica {
         Ok(TaskList(tasks))
     }
 
-    /// Begins the evaluation of the next group of tasks. Blocks.
+    /// Begins to execute the next group of tasks in memory, on the leader, to compute their writes and answers. Blocks.
     pub fn evaluate(&self) -> Result<Evaluation<'_>, StoreError> {
         let sequence = sequence::decode(self.0.engine.get(&sequence::key())?)?;
         Ok(Evaluation(Batch::new(&self.0, sequence)))
@@ -195,7 +199,7 @@ impl Replica {
 }
 
 impl TaskList {
-    /// Encodes as many of the first tasks as fit into one request.
+    /// Encodes tasks from the front of the list, as many as fit into one request to the leader.
     pub fn encode(&self) -> postcard_1::Result<Bytes> {
         let mut octets = Vec::new();
         for task in &self.0 {
@@ -235,7 +239,8 @@ impl PendingTasks {
         TaskList(self.0.iter().map(|(task, _)| Arc::clone(task)).collect())
     }
 
-    /// Sends `answers` to the callers of the first tasks that [`Self::list`] last returned.
+    /// Sends the leader's `answers` to the waiting callers. The answers belong, in order, to the tasks at the front of the list
+    /// that [`Self::list`] last returned.
     pub fn answer(&mut self, answers: TaskAnswers) {
         let replies: Vec<Reply> = postcard::from_bytes(&answers.replies).unwrap_or_default();
         let mut replies = replies.into_iter();
@@ -274,7 +279,8 @@ impl Evaluation<'_> {
         self.0.octets >= TASK_GROUP_TARGET_BYTES
     }
 
-    /// Evaluates tasks until the group is full. Blocks.
+    /// Executes tasks in memory and adds their writes to the group, until the group is full. Returns the answers to the executed
+    /// tasks. Blocks.
     pub fn add(&mut self, tasks: &TaskList) -> TaskAnswers {
         self.0.reserve(tasks.0.len());
 

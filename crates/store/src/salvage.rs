@@ -70,8 +70,8 @@ pub fn salvage(from: &Path, to: &Path, report: &dyn Fn(SalvageEvent)) -> Result<
         }
     };
 
-    // No record refers to legal holds, so a lost hold leaves no trace. Only the place of the damage tells whether holds may be
-    // lost.
+    // A lost legal hold cannot be noticed from other records, because none refers to it. So assume that holds may be lost unless
+    // all damage is known to lie in other keyspaces.
     let may_lack_holds = Cell::new(!has_intact_journals(&layout.store));
     let unreadable = |what: String| {
         if !is_loss_outside_directory_keyspace(&layout.store, &what) {
@@ -133,7 +133,8 @@ fn has_intact_journals(store: &Path) -> bool {
     })
 }
 
-/// Whether the description of a loss names the files of a keyspace other than `Directory`, which holds the legal holds.
+/// Whether the data loss that the text `loss` describes is known not to affect legal holds. That is so if the text names the
+/// files of a keyspace other than `Directory`, where legal holds are stored.
 fn is_loss_outside_directory_keyspace(store: &Path, loss: &str) -> bool {
     Keyspace::ALL.into_iter().zip(1..).any(|(space, number)| {
         let files = store.join(format!("keyspaces/{number}"));

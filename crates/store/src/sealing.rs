@@ -43,18 +43,19 @@ use crate::{
 /// The first byte of an encrypted record. A plain-text record has its version number there.
 const SEALED_RECORD: u8 = 0x81;
 
-/// Whether the records of a key's table are encrypted. Only the tables listed here stay in plain text, so a new table is
-/// encrypted by default.
+/// Whether a key belongs to a table whose records an encrypted store encrypts. Only the tables listed here stay in plain text, so
+/// a new table is encrypted by default.
 fn is_in_encrypted_table(key: &Key) -> bool {
     let clear = [
-        // These records are needed to decrypt all other records.
+        // These tables stay unencrypted, because their records are needed to decrypt all other records.
         *ENCRYPTION_MARKS,
         *WRAPPED_KEYS,
-        // A restore must advance these counters without having the encryption key.
+        // These tables stay unencrypted, because a restore must advance their UID and MODSEQ counters without having the
+        // encryption key.
         *ACCOUNT_STATES,
         *STATES,
         *COLLECTION_STATES,
-        // These records contain only numbers, and are read or written in large amounts.
+        // These tables stay unencrypted, because their records contain only numbers, and are read or written in large amounts.
         *TENANT_STATES,
         *MESSAGES,
         *CHANGED,
@@ -155,7 +156,7 @@ impl Core {
         }
     }
 
-    /// The sealer that encrypts records; `None` if the store does not encrypt its records.
+    /// Returns the cipher that encrypts and decrypts records; `None` if the store does not encrypt its records.
     pub(crate) fn sealer(&self) -> Result<Option<&Sealer>, EncryptionError> {
         if !self.is_sealed() {
             return Ok(None);

@@ -69,8 +69,8 @@ impl Task {
         }
     }
 
-    /// Completes a task that another node has sent. The encoded records of a message are not sent, so they are encoded again
-    /// here.
+    /// Prepares a task that was received from another node. The spool records of an accepted message are not sent over the
+    /// network, so they are encoded again here.
     pub fn complete(&mut self) {
         if let Self::Propose(proposal) = self {
             proposal.command.encode(proposal.at);
@@ -190,7 +190,7 @@ impl ShardLink {
         self.0.poison(reason);
     }
 
-    /// The [`replica::Replica`] interface of the same store.
+    /// Returns a [`replica::Replica`] handle to the store that this link belongs to.
     #[must_use]
     pub fn replica(&self) -> replica::Replica {
         replica::Replica(Arc::clone(&self.0))

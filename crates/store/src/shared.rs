@@ -48,7 +48,8 @@ pub(crate) struct Core {
     pub(crate) has_remote_subscribers: AtomicBool,
     /// Whether the last write was refused for lack of space.
     pub(crate) is_full: AtomicBool,
-    /// Held during a compaction or a scrub that the server has asked for, so that only one runs at a time.
+    /// Held during a compaction, or an erasure of old plain-text data (scrub), that the server has asked for, so that only one
+    /// runs at a time.
     pub(crate) compacting: Mutex<()>,
     /// Why the store has failed, if it has.
     pub(crate) failure: watch::Sender<Option<String>>,
@@ -96,7 +97,8 @@ impl Core {
         }
     }
 
-    /// Writes or syncs the sequence mark with `change`, if the store has a data directory.
+    /// Calls `change` to write or sync the file with the newest durable sequence number. Does nothing for a store without a data
+    /// directory.
     pub(crate) fn update_sequence_mark(&self, change: impl FnOnce(&mut Mark) -> io::Result<()>) {
         if let Some(mark) = &self.mark {
             mark.lock().update(change);

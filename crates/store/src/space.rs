@@ -34,7 +34,8 @@ const WRITE_AMPLIFICATION: u64 = 2;
 const COMPACTION_SPACE_DIVISOR: u64 = 64;
 /// The most bytes that are kept free for compactions. The engine merges levels of 256 MiB.
 const MAX_COMPACTION_OCTETS: u64 = 512 << 20;
-/// The space that is preallocated for the journal is 1/`HEADROOM_DIVISOR` of the reserve file's size, within the two bounds below.
+/// The disk space that is preallocated for the journal is 1/`HEADROOM_DIVISOR` of the reserve file's size, but between
+/// `MIN_HEADROOM_BYTES` and `MAX_HEADROOM_BYTES`.
 const HEADROOM_DIVISOR: u64 = 4;
 const MIN_HEADROOM_BYTES: u64 = 256 << 10;
 const MAX_HEADROOM_BYTES: u64 = 64 << 20;
@@ -102,7 +103,8 @@ impl SpaceGauge {
         }
     }
 
-    /// How many bytes a compaction may write before it frees any. It may use all free space except a quarter of the reserve.
+    /// How many bytes a compaction may write before it frees any. It may use all free space except a quarter of the configured
+    /// minimum of free space (the reserve).
     pub(crate) fn bytes_available_for_compaction(&self) -> u64 {
         self.check(self.checked.lock());
         let kept = self.reserve_octets.load(Relaxed) / 4 + self.reserved.load(Relaxed);
@@ -149,7 +151,7 @@ impl SpaceGauge {
         self.free()
     }
 
-    /// Whether any measurement since the last call has found less free space than the reserve.
+    /// Whether any measurement since the last call has found less free space than the configured minimum (the reserve).
     pub(crate) fn was_low(&self) -> bool {
         self.was_low.swap(false, Relaxed)
     }
@@ -178,8 +180,9 @@ impl SpaceGauge {
         }
     }
 
-    /// Deletes the reserve file when less than its size is free. Creates it when twice the sum of the reserve and the file's
-    /// size is free.
+    /// Manages the reserve file, which only occupies disk space that can be freed in an emergency. The file is deleted when the
+    /// free space is less than its size. It is created when the free space is twice the sum of its size and the configured
+    /// minimum of free space.
     fn update_reserve_file(&self, free: u64) {
         let file_octets = self.file_octets.load(Relaxed);
         if file_octets == 0 {
@@ -225,7 +228,7 @@ fn allocate(file: &File, octets: u64) -> io::Result<()> {
 /// have filled the disk in the meantime.
 #[derive(Debug)]
 pub(crate) struct Reservation {
-    /// The gauge of the store's disk; `None` for a store without a data directory.
+    /// The monitor of the free space on the store's disk; `None` for a store without a data directory.
     gauge: Option<Arc<SpaceGauge>>,
     /// The size of the message, in bytes, for which space has been reserved.
     message: u64,

@@ -62,8 +62,9 @@ impl Store {
     /// Proposes a command. The answer comes when the command is durable or rejected, which may take minutes
     /// during a compaction.
     ///
-    /// The command is queued by this call, not by the first poll of the future. Dropping the future withdraws the command,
-    /// unless it has been applied already. For a message, [`recall`](Self::recall) tells which of the two happened.
+    /// The command is queued by this call, not by the first poll of the future. Dropping the future withdraws the command, unless
+    /// it has been applied already. If the command accepts a message, [`recall`](Self::recall) tells afterwards whether it was
+    /// applied.
     pub fn propose(&self, mut proposal: Proposal) -> impl Future<Output = Answer> + Send + use<> {
         if matches!(proposal.command, Command::SetWebhook(_)) {
             self.inner.core.has_webhooks.store(true, SeqCst);
@@ -121,8 +122,8 @@ impl Store {
         self.inner.is_replica
     }
 
-    /// Tells a replica whether all other nodes can read the newest storage format. Until they can, the replica writes mail in
-    /// the previous format.
+    /// Tells the store of a cluster member (a replica) whether all other nodes can read the newest storage format. Until they
+    /// can, the replica writes mail in the previous format.
     pub fn allow_newest_format(&self, is_allowed: bool) {
         self.inner.core.has_newest_format.store(is_allowed, SeqCst);
     }
@@ -315,8 +316,8 @@ impl Store {
     pub fn want_events(&self) -> Arc<()> {
         let subscriber = Arc::clone(&self.inner.core.event_subscribers);
         if self.is_replica() && Arc::strong_count(&subscriber) == 2 {
-            // This is the node's first subscriber. Every log entry tells the other nodes that events are wanted, so commit an
-            // empty one.
+            // This is the node's first subscriber to events. Other nodes learn from any entry of the replicated log that events
+            // are wanted, so commit an empty entry to tell them.
             drop(self.barrier());
         }
         subscriber

@@ -41,7 +41,7 @@ pub use self::{
 pub const UNREADABLE: &str =
     "restore a backup, or stop the server and copy what can be read into a new store with `angarium salvage`";
 
-/// The caller's callback can pause or stop a check after every this many records.
+/// How many records the check reads between two calls of the caller's callback, which can pause or stop the check.
 const RECORDS_PER_PROGRESS_REPORT: u64 = 1024;
 
 /// One problem that a check has found in a store.
@@ -134,7 +134,8 @@ struct StoreCheck<'c> {
     summary: CheckSummary,
     /// The tables that have been checked so far.
     tables: BTreeSet<TableId>,
-    /// For each kind of counter or index, a sum of hashes that must be 0 at the end of the check.
+    /// For each kind of counter or index, a checksum. Records add hashes to it, and the counters or index entries that should
+    /// match those records subtract the same hashes. So each sum is 0 at the end if the store is consistent.
     sums: BTreeMap<&'static str, u128>,
     /// A cache of the mailbox that the last checked message or expunged message belongs to.
     mailbox: Option<MailboxContext>,
@@ -242,8 +243,8 @@ impl StoreCheck<'_> {
         }
     }
 
-    /// Adds the hash of `key` and `content` to the sum named `what`, multiplied by `times`. The other side of the relation
-    /// subtracts it.
+    /// Adds the hash of `key` and `content`, multiplied by `times`, to the checksum named `what`. The counter or index entry that
+    /// should match subtracts the same amount, so that the checksum ends at 0 in a consistent store.
     fn add(&mut self, what: &'static str, key: &Key, content: &impl serde::Serialize, times: i128) {
         let mut octets = key.bytes.clone();
         postcard::to_extend(content, &mut octets).expect_or_default("fields of records can be encoded");
@@ -253,13 +254,14 @@ impl StoreCheck<'_> {
         *sum = sum.wrapping_add(hash.wrapping_mul(times as u128));
     }
 
-    /// Adds the hash of `key` to the sum named `what`: `times` is 1 for a record that needs the key or is counted there, and -1
-    /// for the record at the key itself.
+    /// Adds the hash of `key`, multiplied by `times`, to the checksum named `what`, which must end at 0. Pass 1 for a record that
+    /// refers to `key` or is counted there, and -1 for the record that is stored at `key`.
     fn count(&mut self, what: &'static str, key: &Key, times: i128) {
         self.add(what, key, &(), times);
     }
 
-    /// Subtracts the counter that is stored at `key` from the sum named `what`.
+    /// Subtracts the hash of `key` from the checksum named `what`, as often as the counter `stored` says. If that counter is
+    /// right, this cancels what the counted records have added.
     fn subtract_stored(&mut self, what: &'static str, key: &Key, stored: impl Into<i128>) {
         self.count(what, key, -stored.into());
     }

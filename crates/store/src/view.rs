@@ -23,8 +23,8 @@ use crate::{
 /// A snapshot of everything that was committed at one moment. Drop a view soon, because the engine keeps deleted data while it
 /// exists.
 ///
-/// A view that is limited to a tenant hides the keys of other tenants. It shows the keys of the system tenant only to reads
-/// that ask for nothing but such keys.
+/// A view that is limited to a tenant hides the keys of other tenants. Server-wide records, which belong to the system tenant,
+/// are visible only to reads whose whole range lies within that tenant.
 pub struct View {
     snapshot: Box<dyn Snapshot>,
     damaged: Arc<DamagedRecords>,
@@ -33,7 +33,8 @@ pub struct View {
     pub(crate) prefetch_method: PrefetchMethod,
     /// The S3 bucket, for prefetching messages that were moved there.
     pub(crate) bucket: Option<Arc<dyn Bucket>>,
-    /// A cache of the partitions of the index of due mail, for each tenant whose queue was read in this view.
+    /// For each tenant whose mail queue was read in this view, the cached list of the partitions in which the tenant has
+    /// scheduled recipients.
     pub(crate) due_partitions: Mutex<BTreeMap<TenantId, Vec<Partition>>>,
 }
 
@@ -173,8 +174,8 @@ impl View {
         is_encrypted(&|key| self.get(key))
     }
 
-    /// Checks that the key for reading and writing chunks is available. Once this check has passed, it keeps passing even if
-    /// the master key is gone.
+    /// Checks that the encryption key for reading and writing message data is available. Once this check has passed, it keeps
+    /// passing even if the master key is gone.
     pub fn check_unlocked(&self) -> Result<(), EncryptionError> {
         let records = |key: &Key| self.keyring.current(key, &|key| self.get(key));
         if self.keyring.is_unlocked() || !is_encrypted(&records)? {

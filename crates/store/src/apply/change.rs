@@ -59,7 +59,8 @@ pub enum Change {
         message: MessageId,
         recipient: RecipientNumber,
     },
-    /// A recipient has left the spool. The message leaves the spool when `pending`, the number of remaining recipients, is 0.
+    /// A recipient has left the spool (the mail queue). The message leaves the spool when `pending`, the number of remaining
+    /// recipients, is 0.
     RecipientDone {
         tenant: TenantId,
         message: MessageId,
@@ -77,15 +78,17 @@ pub enum Change {
     MailboxList { tenant: TenantId, account: AccountId },
     /// A network was banned, or is not banned any more.
     Ban(Network, Option<Ban>),
-    /// The training of a model of the spam filter changed.
+    /// The training data or the settings of a spam filter model changed.
     Training(ModelKey, Box<Training>),
-    /// A deletion in this tenant left a tombstone, whose remaining records the sweeper has to remove.
+    /// A mailbox, collection or blob of this tenant was deleted and left a tombstone. The background cleanup (sweeper) has to
+    /// remove its remaining records.
     Tombstone(TenantId),
-    /// A collection or its items changed, or the collection was deleted.
+    /// A collection (a calendar, address book or file folder) or its items changed, or the collection was deleted.
     Collection(MailboxKey),
-    /// Collections that an account owns or has access to were created, deleted or changed; or the account's devices were.
+    /// An account's list of collections (calendars, address books, file folders) changed: one that the account owns or has access
+    /// to was created, deleted or changed. Also sent when the account's ActiveSync devices changed.
     CollectionList { tenant: TenantId, account: AccountId },
-    /// The submissions, snoozes or identities of an account changed.
+    /// The JMAP email submissions, snoozed messages or sender identities of an account changed.
     Outbox { tenant: TenantId, account: AccountId },
     /// The JMAP push subscriptions with this key were saved or deleted.
     Subscriptions(Key),
@@ -100,7 +103,7 @@ pub struct MailboxChange {
     pub mailbox: MailboxId,
     /// The mailbox's counters after the change.
     pub state: MailboxState,
-    /// The kind of change. Its MODSEQ is `state.highest_modseq`.
+    /// The kind of change, such as an append or an expunge. The change's MODSEQ is `state.highest_modseq`.
     pub what: MailboxEvent,
 }
 

@@ -43,7 +43,7 @@ pub enum Rejected {
     /// The account has no such application password.
     #[error("no such application password")]
     NoSuchAppPassword,
-    /// The account has no such identity.
+    /// The account has no such sender identity (an additional address that it may send as).
     #[error("no such identity")]
     NoSuchIdentity,
     /// The account has no such script.
@@ -61,13 +61,13 @@ pub enum Rejected {
     /// The object to delete still contains something.
     #[error("{0} is not empty")]
     NotEmpty(Noun),
-    /// The command is invalid.
+    /// The command is invalid. The text says which rule it breaks.
     #[error("not permitted: {0}")]
     NotPermitted(#[serde(deserialize_with = "intern")] Literal),
     /// A quota would be exceeded.
     #[error("over the quota of the {whose}")]
     OverQuota {
-        /// The owner of the quota: the account or the tenant.
+        /// Whose quota would be exceeded: the account's or the tenant's.
         whose: Noun,
     },
     /// The tenant has as many accounts or domains as it may have.
@@ -113,10 +113,11 @@ pub enum Rejected {
     /// Records contradict each other, or a limit of the store does not hold: a bug.
     #[error("broken: {0}")]
     Broken(String),
-    /// There is no such collection, or it belongs to another account.
+    /// There is no such collection (calendar, address book or file folder), or it belongs to another account.
     #[error("no such collection")]
     NoSuchCollection,
-    /// The condition of [`IfUnchanged`](crate::command::IfUnchanged) does not hold. Unlike after `Stale`, a retry is useless.
+    /// The records that an [`IfUnchanged`](crate::command::IfUnchanged) command depends on have changed. Unlike after the
+    /// rejection `Stale`, a retry is useless.
     #[error("another client has changed the state")]
     StateChanged,
 }

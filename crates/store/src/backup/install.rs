@@ -24,11 +24,12 @@ use crate::{disk, layout::Layout, options::Options, store::Store};
 
 /// The temporary folder, inside an existing data directory, in which the restored store is written.
 const SCRATCH_FOLDER: &str = "restore.unfinished";
-/// The name of the new store in `SCRATCH_FOLDER`, or in the temporary folder beside the data directory.
+/// The name of the folder in which the restored store is built. This folder lies in `SCRATCH_FOLDER`, or in the temporary folder
+/// beside the data directory.
 const STAGED_STORE_FOLDER: &str = "data";
 
-/// Lets `restore` write a store in a temporary place, advances the store's counters by the age of the backup, and moves the
-/// store to `data`, which must be empty or missing. Blocks.
+/// Lets `restore` write a store in a temporary place, advances the store's IMAP UID and MODSEQ counters according to the age of
+/// the backup, and moves the store to `data`, which must be empty or missing. Blocks.
 ///
 /// # Errors
 /// After any error, `data` has no store, and the restore can be repeated.
@@ -45,8 +46,8 @@ pub fn install(
             ..options
         };
 
-        // Opening the store advances its counters. The store must be dropped before the move, because the engine uses its paths
-        // until then.
+        // Opening the store advances its IMAP UID and MODSEQ counters. The store must be closed before its folder is moved,
+        // because the open engine uses the old paths.
         let (store, _) = Store::open(staged, options)?;
         store.close()?;
         Ok(manifest)
@@ -129,8 +130,8 @@ fn significant_entries(data: &Layout) -> Result<Vec<PathBuf>, BackupError> {
     Ok(paths)
 }
 
-/// Deletes the leftovers of an interrupted restore: first the files that were moved up, then `mark`, then the temporary folder.
-/// In this order, `require_no_store` recognises every state that a kill can leave.
+/// Deletes the leftovers of an interrupted restore: first the files that were already moved into the data directory, then the
+/// file `mark`, then the temporary folder. With this order, `require_no_store` recognises every state that a kill can leave.
 fn remove_interrupted_restore(data: &Layout) -> Result<(), BackupError> {
     let mut paths = significant_entries(data)?;
     paths.sort_by_key(|path| *path == data.mark);
@@ -149,7 +150,8 @@ fn remove_interrupted_restore(data: &Layout) -> Result<(), BackupError> {
     disk::remove_dir_all(&scratch).map_err(BackupError::io(&scratch))
 }
 
-/// Moves the files of the staged store into the data directory, durably and one by one: `mark` first and `format` last.
+/// Moves the files of the restored store from its temporary folder into the data directory, durably and one by one. The file
+/// `mark` goes first and the file `format` last, so that no server opens a partly moved store.
 fn move_into_data_directory(staged: &Layout, data: &Layout) -> Result<(), BackupError> {
     let mut paths = entries(&staged.dir)?;
     paths.retain(|path| *path != staged.lock);

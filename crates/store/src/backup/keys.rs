@@ -32,15 +32,15 @@ use crate::{
     view::View,
 };
 
-/// How long the files with saved keys are kept.
+/// How long a backup directory keeps the files with the encryption keys that each backup saves.
 const KEY_FILE_RETENTION: Duration = Duration::from_hours(7 * 24);
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct SavedKeys {
-    /// The time from which the age of the key file counts.
+    /// The time from which the age of this file of saved encryption keys is counted, to decide when the file expires.
     at: Timestamp,
-    /// The store's encoded encryption marker, which identifies its keys: a store whose encryption was turned on at another time
-    /// has other keys.
+    /// The encoded record that says when the store's encryption was turned on. This record tells which store the saved keys
+    /// belong to: a store whose encryption was turned on at another time has other keys.
     mark: Option<Bytes>,
     records: BTreeMap<Key, Bytes>,
 }
@@ -49,7 +49,7 @@ impl Record for SavedKeys {
     const NAME: &'static str = "saved keys";
 }
 
-/// An intact file in the folder `keys`.
+/// An undamaged file of saved encryption keys, in the folder `keys` of a backup directory.
 struct KeyFile {
     path: PathBuf,
     /// The name of the backup that saved the file.
@@ -57,7 +57,7 @@ struct KeyFile {
     keys: SavedKeys,
 }
 
-/// Saves the wrapped keys of a view for a backup, and returns the path of their file.
+/// Saves the store's encryption keys, still wrapped (encrypted), in a file beside a backup, and returns the path of that file.
 pub(super) fn save(
     view: &View,
     dir: &Path,
@@ -110,7 +110,8 @@ fn decrypt_samples(
     Ok(())
 }
 
-/// Deletes the keys that were saved more than [`KEY_FILE_RETENTION`] ago. `saved` has the keys of the newest backup.
+/// Deletes the encryption keys that backups saved more than [`KEY_FILE_RETENTION`] ago. `saved` has the keys of the newest
+/// backup.
 pub(super) fn delete_old(dir: &Path, saved: &SavedKeys, time: BackupTime) -> Result<(), BackupError> {
     let mut files = read_all(dir, saved.mark.as_ref())?;
     let order = BackupOrder::read(dir, time.latest)?;
@@ -173,7 +174,8 @@ pub(super) fn restore(
     let mut records = BTreeMap::new();
     let mut is_complete = false;
     for KeyFile { keys, .. } in files {
-        // An expired file has no root key; it keeps only the old keys of tenants that have got a new key.
+        // An expired key file has no root key any more. Such a file keeps only the old encryption keys of tenants whose key was
+        // replaced.
         let has_root = keys.records.keys().any(is_root_key_record);
         for (key, value) in keys.records {
             if is_root_key_record(&key) || !(is_complete || records.contains_key(&key)) {
@@ -209,7 +211,8 @@ fn read_all(dir: &Path, mark: Option<&Bytes>) -> Result<Vec<KeyFile>, BackupErro
         let Some(keys) = read(&path)?.filter(|keys| keys.mark.as_ref() == mark) else {
             continue;
         };
-        // If somebody has renamed the file, its place among the backups follows from the date inside it.
+        // A key file is named after its backup. If somebody has renamed the file, the date inside the file decides where it
+        // belongs in the order of backups.
         let named = path
             .file_name()
             .and_then(|name| BackupName::in_file_name(name.to_str()?));

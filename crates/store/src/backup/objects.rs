@@ -1,5 +1,6 @@
-//! S3 objects in backups. A backup has the content of each object in place of its record, and none of the names in the bucket.
-//! So the backup needs no bucket, and a store that is restored from it cannot delete the objects of the original store.
+//! How backups handle message data that is in an S3 bucket. A backup stores the content of each S3 object instead of the record
+//! that refers to the object, and stores no object names. So the backup needs no bucket, and a store that is restored from the
+//! backup cannot delete the objects of the original store.
 
 use bytes::Bytes;
 use message::id::Id;
@@ -72,7 +73,8 @@ impl<'b> ObjectRestorer<'b> {
         }
     }
 
-    /// Converts a record of the backup into the writes for the new store. Only the records of objects change.
+    /// Converts a record of the backup into the writes for the restored store. Only the records of S3 objects are changed; all
+    /// other records are written as they are.
     pub(super) fn convert(&mut self, (key, value): Write) -> Result<Vec<Write>, BackupError> {
         let Some((tenant, (id, first))) = OBJECTS.parse(&key.bytes).filter(|_| OBJECTS.has(&key)) else {
             return Ok(vec![(key, value)]);
@@ -112,7 +114,7 @@ impl<'b> ObjectRestorer<'b> {
         }
     }
 
-    /// The write of the record with the number and size of the objects; `None` if there are no objects.
+    /// Returns the write that stores the number and total size of the restored S3 objects; `None` if there are no objects.
     pub(super) fn usage(&self) -> Result<Option<Write>, StoreError> {
         if self.usage.objects == 0 {
             return Ok(None);

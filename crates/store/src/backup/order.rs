@@ -25,8 +25,8 @@ use crate::{
 
 const ORDER_FILE: &str = "order";
 
-/// The file `order` keeps this many of the latest names even after their backups are deleted, because a copy of the directory
-/// may still have those backups.
+/// How many of the latest backup names the file `order` keeps even after those backups are deleted, because a copy of the backup
+/// directory may still have them.
 const REMEMBERED_NAMES: usize = 1000;
 
 /// Used as the current time where no clock is available, so that no backup counts as dated in the future.
@@ -80,7 +80,8 @@ pub struct BackupOrder {
     /// The names in the file `order`, the oldest first. Empty if the file is missing or damaged.
     recorded: Vec<BackupName>,
     is_damaged: bool,
-    /// The current time, which tells whether an unrecorded backup is dated in the future.
+    /// The current time. It is used to recognise backups that are dated in the future, among those that the file `order` does not
+    /// list.
     now: Timestamp,
 }
 
@@ -116,7 +117,7 @@ impl BackupOrder {
         }
     }
 
-    /// The path of the file `order`, if that file is damaged. All backups then count as unrecorded.
+    /// The path of the file `order`, if that file is damaged. All backups are then sorted by date and sequence number alone.
     #[must_use]
     pub fn damaged_file(&self) -> Option<PathBuf> {
         self.is_damaged.then(|| self.dir.join(ORDER_FILE))
@@ -134,7 +135,7 @@ impl BackupOrder {
         backups.sort_by_key(|backup| places.get(&BackupName::of(backup)).copied());
     }
 
-    /// Gives each of these names its position in the order. A later backup has a higher position.
+    /// Maps each of these backup names to its position in the order of creation. A later backup has a higher position.
     pub(super) fn places(&self, names: BTreeSet<BackupName>) -> BTreeMap<BackupName, usize> {
         self.arrange(names).into_iter().zip(0..).collect()
     }
@@ -157,7 +158,7 @@ impl BackupOrder {
         disk::write_file(&path, 0o600, &bytes).map_err(BackupError::io(&path))
     }
 
-    /// Merges `names` with the recorded names into one list, the oldest first.
+    /// Merges the backup names in `names` with those in the file `order` into one list, the oldest backup first.
     fn arrange(&self, mut names: BTreeSet<BackupName>) -> Vec<BackupName> {
         for name in &self.recorded {
             names.remove(name);
@@ -172,7 +173,8 @@ impl BackupOrder {
         arranged
     }
 
-    /// The first recorded backup that was made after the unrecorded backup `name`, if there is any.
+    /// Finds the first backup listed in the file `order` that was made after the backup `name`, which that file does not list
+    /// ("unrecorded").
     ///
     /// An unrecorded backup was not in the directory when the file `order` was written. Either an earlier version has made that
     /// backup since, or it is an old backup that has survived in a copy. A backup counts as old if a recorded backup has a
@@ -192,8 +194,8 @@ impl BackupOrder {
     }
 }
 
-/// Sorts names by date. A date in the future proves a wrong clock, so such a backup is placed before the latest backups that
-/// have a higher sequence number and a date in the past.
+/// Sorts backup names by date. A date in the future proves a wrong clock, so such a backup is placed before the latest backups
+/// that have a higher sequence number and a date in the past.
 fn arrange_by_date(names: BTreeSet<BackupName>, now: Timestamp) -> Vec<BackupName> {
     let (mut arranged, future): (Vec<_>, Vec<_>) = names.into_iter().partition(|name| name.at <= now);
 

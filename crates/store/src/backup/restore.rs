@@ -48,11 +48,12 @@ pub struct Verified {
     pub summary: CheckSummary,
     /// The number of messages that were still being received when the backup was taken, and are therefore not in the backup.
     pub uploads: u64,
-    /// The first `MAX_FINDINGS` problems, which the store had when the backup was taken.
+    /// The problems that the consistency check has found in the backup, at most `MAX_FINDINGS`. The store already had these
+    /// problems when the backup was taken.
     pub findings: Vec<Finding>,
 }
 
-/// The most findings that the verification of a backup returns.
+/// The most problems that the verification of a backup lists in its result.
 pub(super) const MAX_FINDINGS: usize = 1000;
 
 pub(super) const CACHE_OCTETS: u64 = 32 << 20;
@@ -179,7 +180,8 @@ pub(super) fn read_records(
         return Err(BackupError::unusable(dir, reason));
     }
 
-    // Segments contain no encryption keys, so add the keys that were saved beside the backup.
+    // The backup's segment files contain no encryption keys, so add the keys that were saved in a separate file beside the
+    // backup.
     if matches!(
         current_equivalent_format(manifest.format),
         Some(ENCRYPTED_FORMAT | SEALED_FORMAT)
@@ -207,7 +209,8 @@ pub fn verify_backup(
     watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Verified, BackupError> {
     let restored = restore(dir, name, aside, watch).inspect_err(|_| drop(remove_unfinished(aside)))?;
-    // Delete the directory only after a successful restore, which proves that the directory held nothing else.
+    // Delete the temporary directory only after a successful restore. A restore needs an empty directory, so its success proves
+    // that no files of the user are deleted.
     let verified = check_restored(aside, restored.manifest, master_key);
     fs::remove_dir_all(aside).map_err(BackupError::io(aside))?;
 
@@ -331,7 +334,7 @@ impl NewStore {
     /// Makes the store durable, and renames its temporary directory to the data directory.
     pub(crate) fn finish(mut self, sequence: u64, format: u32) -> Result<(), BackupError> {
         self.writes.push(sequence::write(sequence));
-        // One sync is enough: the engine syncs a journal before it begins the next one.
+        // One sync at the end makes all writes durable, because the engine syncs each journal file before it begins the next one.
         self.engine.write(Group::new(self.writes, true))?;
         let is_sealed = self.engine.get(&sealed_marker_key())?.is_some();
         drop(self.engine);

@@ -1,8 +1,8 @@
 //! Tells the backups of this store from backups that another server has written into the same directory.
 //!
-//! Each store gets a random record when it is first used, and never changes that record: the key for decoys. This record serves
-//! as the store's identity. Backups of every version contain it, near their beginning, and a restored store has the same
-//! identity as its original.
+//! Each store gets a random record when it is first used, and never changes that record: the secret from which fake SCRAM salts
+//! for unknown accounts are derived ("decoy key"). This record serves as the store's identity. Backups of every version contain
+//! it, near their beginning, and a restored store has the same identity as its original.
 
 use std::{fs, path::Path};
 
@@ -63,7 +63,8 @@ impl Store {
     }
 }
 
-/// Whether the backup `name` is known to belong to another store than the last readable backup among `others`.
+/// Whether the backup `name` is known to come from a different store than the backups in `others`. Of `others`, only the last
+/// backup whose store can be identified is compared.
 pub(super) fn is_of_other_store(dir: &Path, name: BackupName, others: &[BackupName]) -> bool {
     let identity_of = |name: &BackupName| {
         let manifest = fs::read(dir.join("manifests").join(name.to_string())).ok()?;

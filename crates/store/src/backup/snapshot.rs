@@ -37,7 +37,7 @@ use crate::{
     view::View,
 };
 
-/// A segment ends with the record that takes it to this many bytes.
+/// The target size of a segment, in bytes. A segment ends with the record that makes it reach this size.
 const SEGMENT_OCTETS: usize = 1 << 20;
 /// The size limit in bytes for a received segment, both compressed and uncompressed.
 pub const MAX_SEGMENT_OCTETS: usize = 20 << 20;
@@ -55,8 +55,8 @@ impl SnapshotHeader {
     pub fn new(view: &View, meta: Vec<Write>) -> Result<Self, StoreError> {
         let sequence = sequence::decode(view.get(&sequence::key())?)?;
         Ok(Self {
-            // Always claim format 4, which members that are not upgraded yet accept. The cluster's format level ensures that no
-            // newer chunks exist while there are such members.
+            // The header always says store format 4, so that cluster members that are not upgraded yet accept the snapshot. This
+            // is safe: while such members exist, no node writes message chunks in a newer format.
             format: FORMAT_4,
             sequence,
             meta,
@@ -137,7 +137,8 @@ impl SnapshotSegment {
     }
 }
 
-/// Whether a stored value has the right checksum. It is not decoded, because a node also stores records of a newer version.
+/// Whether a stored value has the right checksum. The value is not decoded, because a node may hold records from a newer version,
+/// which it cannot decode.
 fn is_intact(key: &Key, value: &[u8]) -> bool {
     if CHUNKS.has(key) {
         return chunk::has_checksum(value);
@@ -190,7 +191,8 @@ impl StoreReplacement {
         })
     }
 
-    /// Whether a new store is complete and waits for [`install`](Self::install).
+    /// Whether the replacement store has been written completely, and waits for [`install`](Self::install) to put it in place of
+    /// the old store.
     #[must_use]
     pub fn is_built(&self) -> bool {
         self.layout.snapshot.exists()
@@ -274,7 +276,8 @@ pub struct SnapshotBuilder {
 }
 
 impl SnapshotBuilder {
-    /// Copies a segment from the old store. Returns `false` if the old store does not have the same records intact.
+    /// Copies the segment `name` from this node's old store into the new store, so that the segment need not be transferred.
+    /// Returns `false` if the old store does not have the same records intact.
     pub fn reuse(&mut self, name: &SegmentName) -> Result<bool, BackupError> {
         let Some(old) = &self.old else { return Ok(false) };
         let range = KeyRange::all(name.first.space).starting(name.first.bytes.clone());

@@ -43,7 +43,8 @@ pub struct Taken {
     pub manifest: Manifest,
     /// How many records were saved, and how many segments were written or reused.
     pub progress: BackupProgress,
-    /// For an encrypted store, the file with the saved keys, which were tested and decrypt the backup.
+    /// For an encrypted store, the path of the file in which the encryption keys were saved. A test has shown that these keys
+    /// decrypt the backup.
     pub keys: Option<PathBuf>,
 }
 
@@ -52,14 +53,16 @@ pub struct Taken {
 pub struct BackupTime {
     /// The time that the system clock shows. It becomes the date of the backup.
     pub shown: Timestamp,
-    /// The earliest that the true time may be. Saved keys are deleted only if they have expired even at this time.
+    /// The earliest possible true time, if the system clock is wrong. Saved encryption keys are deleted only if they have expired
+    /// even at this time.
     pub earliest: Timestamp,
-    /// The latest that the true time may be. The age of the keys that the backup saves counts from this time.
+    /// The latest possible true time, if the system clock is wrong. The age of the encryption keys that the backup saves is
+    /// counted from this time.
     pub latest: Timestamp,
 }
 
 impl From<Timestamp> for BackupTime {
-    /// Converts the time of a trusted clock, for which both bounds equal the time shown.
+    /// Makes a `BackupTime` from a clock that is trusted: the earliest and the latest possible time both equal `at`.
     fn from(at: Timestamp) -> Self {
         Self {
             shown: at,
@@ -73,8 +76,8 @@ impl From<Timestamp> for BackupTime {
 const AVERAGE_RECORDS_PER_SEGMENT: u32 = 4096;
 /// A segment of message data has this many chunks on average.
 const AVERAGE_CHUNKS_PER_SEGMENT: u32 = 256;
-/// A segment of S3 objects has this many objects on average. When one of them is deleted, the next backup downloads all the
-/// others again.
+/// The average number of S3 objects in one segment file of a backup. The number is small because, when one object is deleted, the
+/// next backup downloads all other objects of that segment again.
 const AVERAGE_OBJECTS_PER_SEGMENT: u32 = 32;
 /// The maximum number of records in one segment of a backup.
 const MAX_SEGMENT_RECORDS: usize = 8192;
@@ -178,7 +181,7 @@ fn take_with_configuration(
         record::encode(&backup.manifest).map_err(|error| BackupError::unusable(dir, error.to_string()))?;
     backup.target.require_space(octets.len() as u64)?;
 
-    // The manifest makes the backup exist, so everything that belongs to the backup is written before it.
+    // A backup counts as existing once its manifest is written, so all other files of the backup are written before the manifest.
     BackupOrder::read(dir, time.latest)?.record_newest(&backup.manifest)?;
     if let Some(configuration) = configuration {
         configuration.save(dir, &backup.manifest)?;
@@ -189,7 +192,7 @@ fn take_with_configuration(
     let path = backup.target.manifest(&backup.manifest.name());
     disk::write_file(&path, 0o600, &octets).map_err(BackupError::io(&path))?;
 
-    // Delete expired keys only once the newly saved keys are proven to work.
+    // Delete the expired encryption keys of older backups only after a test has shown that the newly saved keys work.
     if let Some((path, samples)) = saved.as_ref().zip(backup.newest_blobs) {
         let proven = keys::prove(view, bucket, path, &samples)?;
         keys::delete_old(dir, &proven, time)?;
@@ -208,8 +211,8 @@ struct Backup<'b, W> {
     watch: W,
     manifest: Manifest,
     progress: BackupProgress,
-    /// The records of the next segment. Chunks and objects have no value here; they are read only if the segment must be
-    /// written.
+    /// The records collected for the next segment file. Message chunks and S3 objects have no value here: their data is read only
+    /// if no earlier backup has written the same segment.
     segment: Vec<(Key, Option<Bytes>)>,
     /// The bytes of the values in `segment`.
     octets: usize,
@@ -235,12 +238,14 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         }
     }
 
-    /// Adds a record to the current segment, and ends the segment if the record's key or the segment's size says so.
+    /// Adds a record to the current segment. Ends the segment if the hash of the record's key marks a segment border, or if the
+    /// segment is full.
     fn add_record(&mut self, key: Key) -> Result<(), BackupError> {
         let has_objects = self.target.content == BackupContent::Everything;
 
-        // Some records are left out: a restored store must not continue the job that takes this backup, it gets its own state
-        // of the bucket, and encryption keys are saved in a file of their own.
+        // Three kinds of records are left out of the backup: maintenance jobs, because a restored store must not continue the job
+        // that takes this backup; the bookkeeping for the S3 bucket, which a restored store builds anew; and encryption keys,
+        // which are saved in a separate file.
         if MAINTENANCE_JOBS.has(&key)
             || (has_objects && objects::is_bucket_state_record(&key))
             || WRAPPED_KEYS.has(&key)

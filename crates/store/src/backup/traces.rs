@@ -15,8 +15,8 @@ const PER_BACKUP_FOLDERS: [&str; 3] = ["manifests", "configuration", "keys"];
 pub enum MissingBackup {
     /// A newer backup with this name has files, but no intact manifest.
     Newer(String),
-    /// This many segments belong to no backup. That is only a hint: a backup that was stopped, however long ago, leaves such
-    /// segments too.
+    /// The number of segment files that belong to no backup. This is only a hint that a backup is missing: a backup that was
+    /// stopped, however long ago, leaves such files too.
     Segments(usize),
 }
 

@@ -17,10 +17,12 @@ use serde::{Deserialize, Serialize};
 
 use super::compression::{compress, decompress};
 
-/// A run of base64 shorter than this is not worth its entry in the layout, and is stored as text.
+/// The minimum size in bytes of a run of consecutive base64 lines that is stored in decoded form. A shorter run would save too
+/// little, and is stored as text.
 const MIN_RUN_BYTES: usize = 1024;
 
-/// The line widths that can form a run. Mail clients write 60 to 76 characters, and SMTP allows 998 (RFC 5321 §4.5.3.1.6).
+/// The lengths that base64 lines may have in order to be stored in decoded form. Mail clients write 60 to 76 characters, and SMTP
+/// allows 998 (RFC 5321 §4.5.3.1.6).
 const BASE64_LINE_WIDTHS: std::ops::RangeInclusive<usize> = 32..=996;
 
 /// Lines are converted in blocks of about this size, which fit into the processor's L1 cache.
@@ -45,7 +47,7 @@ struct Layout {
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Run {
-    /// Bytes of text since the end of the previous run.
+    /// The number of bytes of other text between the previous run of base64 lines and this run.
     text_before: usize,
     /// The number of base64 characters in each line, without the line end.
     width: usize,
@@ -82,8 +84,8 @@ impl Run {
     }
 }
 
-/// Splits a chunk into the three parts of its stored form: layout, text and decoded bytes. Returns `None` if the chunk has no
-/// run.
+/// Decodes the runs of base64 lines in a chunk, and returns the three parts of its stored form: the positions of the runs, the
+/// remaining text, and the decoded bytes. Returns `None` if the chunk has no such run.
 pub(super) fn pack(raw: &[u8], level: i32) -> Option<[Vec<u8>; 3]> {
     let mut runs = Vec::new();
     let mut text = Vec::new();
@@ -102,8 +104,8 @@ pub(super) fn pack(raw: &[u8], level: i32) -> Option<[Vec<u8>; 3]> {
         let examined = decode_lines(rest, &mut run, &mut decoded);
         let run_bytes = run.lines * run.line_bytes();
         if run_bytes < MIN_RUN_BYTES {
-            // The run is too short and stays text. Skip all examined lines, so that no crafted message makes this loop
-            // quadratic.
+            // These base64 lines are too few to be worth decoding, and are stored as text. Skip all examined lines, so that no
+            // crafted message makes this loop quadratic.
             decoded.truncate(decoded_before);
             rest = rest.get(examined..)?;
             continue;
@@ -121,8 +123,9 @@ pub(super) fn pack(raw: &[u8], level: i32) -> Option<[Vec<u8>; 3]> {
     text.extend_from_slice(after_last_run);
 
     let text = compress(&text, level).unwrap_or(text);
-    // Trust the sample only if the chunk has a single run. Several runs may be files of different kinds, or copies of one file:
-    // a long conversation repeats its logos.
+    // Compressing is skipped if a sample shows that the decoded data is compressed already. That test is trusted only for a
+    // single run of base64: several runs may be files of different kinds, or copies of one file, as when a long conversation
+    // repeats its logos.
     if runs.len() > 1 || !seems_compressed(&decoded, level) {
         decoded = compress(&decoded, level).unwrap_or(decoded);
     }
@@ -134,7 +137,8 @@ pub(super) fn pack(raw: &[u8], level: i32) -> Option<[Vec<u8>; 3]> {
     Some([postcard::to_vec(&layout).ok()?, text, decoded])
 }
 
-/// If `line` is base64 of a usable width, returns an empty run for lines of that width and line end.
+/// Starts a run of base64 lines: if `line` is base64 of a usable length, returns a `Run` with that length and line ending, and
+/// with no lines yet.
 fn run_beginning_with(line: &[u8]) -> Option<Run> {
     let line_end = if line.ends_with(b"\r\n") {
         LineEnd::CrLf

@@ -65,7 +65,7 @@ pub trait Bucket: Any + Send + Sync {
     /// Uploads objects, and checks that they can be downloaded.
     fn upload_all(&self, objects: &[LoadedObject]) -> Result<(), BucketError>;
 
-    /// Called before the first upload of a restore, while all objects in the bucket still belong to other stores.
+    /// Called before a restore uploads its first object. At that moment, any objects in the bucket belong to other stores.
     fn begin_restore(&self) -> Result<(), BucketError> {
         Ok(())
     }
@@ -75,8 +75,8 @@ pub trait Bucket: Any + Send + Sync {
         false
     }
 
-    /// Records the objects of a new blob as pending, with a command that has the given id, and uploads them. The client that
-    /// sent the message waits meanwhile.
+    /// Uploads the objects of a new blob straight to the bucket, while the client that sent the message waits. The objects are
+    /// first recorded as pending uploads, by a command with the given id.
     fn upload_directly(
         &self,
         _store: &Store,
@@ -86,7 +86,7 @@ pub trait Bucket: Any + Send + Sync {
         Box::pin(async { Err(BucketError::NotConfigured) })
     }
 
-    /// Reports that a blob which was held for a direct upload is written to the store instead.
+    /// Reports that a blob which was meant to be uploaded straight to the bucket is written to the store instead, and why.
     fn note_fallback(&self, _reason: &str) {}
 }
 

@@ -18,8 +18,8 @@ use crate::options::{Compression, MAX_CHUNK_OCTETS};
 const VERSION: u8 = 1;
 const METHOD_STORED: u8 = 0;
 const METHOD_ZSTD: u8 = 1;
-/// The method of a chunk with decoded base64; see [`base64_runs`]. Versions before store format 5 report such a chunk as
-/// damaged.
+/// The value of the header's method byte for a chunk whose base64 lines are stored in decoded form; see [`base64_runs`]. Versions
+/// before store format 5 report such a chunk as damaged.
 const METHOD_BASE64: u8 = 2;
 /// The bit that is set in the method byte of an encrypted chunk.
 const ENCRYPTED_BIT: u8 = 0x80;
@@ -160,8 +160,8 @@ fn authenticated_data(stored: &[u8], (tenant, id, number): ChunkAddress) -> Vec<
     .concat()
 }
 
-/// Verifies a stored chunk, and returns its method byte and its uncompressed length, or a description of the damage. Needs no
-/// key.
+/// Verifies a stored chunk, and returns its method byte (how it is compressed and encrypted) and its uncompressed length, or a
+/// description of the damage. Needs no key.
 pub(crate) fn head(stored: &[u8]) -> Result<(u8, usize), &'static str> {
     let head = stored.first_chunk::<HEAD_OCTETS>().ok_or("too short")?;
     let &[version, method, l0, l1, l2, l3, ..] = head;

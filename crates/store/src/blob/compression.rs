@@ -26,8 +26,8 @@ pub(super) fn compress(raw: &[u8], level: i32) -> Option<Vec<u8>> {
     let mut compressor = spare.unwrap_or_default();
     compressor.set_compression_level(level).ok()?;
 
-    // The buffer has only the size that is still worthwhile. zstd fails when the buffer is full, which then means that the
-    // saving is too small.
+    // The output buffer is only as large as the largest result that is still worth storing. If zstd fails because the buffer is
+    // full, compression saves too little.
     let limit = raw.len() - raw.len() / MIN_SAVING_DIVISOR;
     let mut packed = Vec::with_capacity(limit);
     let result = compressor.compress_to_buffer(raw, &mut packed);

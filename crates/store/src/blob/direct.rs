@@ -26,7 +26,7 @@ use crate::{
 type NewId<'f> = dyn Fn() -> Id + Sync + 'f;
 
 impl Core {
-    /// Gives up the direct upload of a blob, and writes its held chunks to the store.
+    /// Gives up uploading a blob straight to the S3 bucket, and writes the chunks that wait in memory to the store instead.
     pub(super) async fn write_held_chunks_to_store(
         &self,
         tenant: TenantId,
@@ -76,8 +76,8 @@ impl Store {
         Ok(())
     }
 
-    /// Uploads the held chunks of a blob, and wraps `command` in a batch that records the objects. `command` is changed only if
-    /// the upload succeeds.
+    /// Uploads a blob's chunks from memory to the S3 bucket, and wraps `command` in a batch that also records the uploaded
+    /// objects. `command` is changed only if the upload succeeds.
     async fn upload_held(
         &self,
         tenant: TenantId,
@@ -89,15 +89,15 @@ impl Store {
         chunks.push(sealed.last_chunk.clone());
         let objects = pack(tenant, sealed, &chunks, new_id)?;
 
-        // Besides setting the upload marker, the first command routes the batch to the shard that has the tenant's pending
-        // objects.
+        // The batch begins by writing the blob's upload marker, without which no command accepts the blob. As the first command,
+        // this write also routes the batch to the tenant's shard, where the pending uploads are recorded.
         let mut commands = vec![Command::Save(Save::upload_mark(tenant, sealed.blob.id))];
         if chunk::is_unencrypted(&sealed.last_chunk) {
             if is_encrypted(&|key| self.core().key_record(key)).map_err(BlobError::from)? {
                 return Err(Fallback::EncryptionBegan);
             }
-            // Encryption may also be turned on during the upload, and its pass over old data would miss these plain-text
-            // objects. So the batch is rejected in that case.
+            // Encryption may be turned on during the upload, and the job that then encrypts existing data would miss these
+            // unencrypted objects. So add a precondition that rejects the batch in that case.
             commands.push(Command::Save(Save::require_absent(sealed_marker_key())));
         }
         match command.clone() {

@@ -11,7 +11,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// and read back.
 const MAX_HELD_BYTES: usize = 64 << 20;
 
-/// Each held chunk counts for at least this many bytes, which bounds the number of chunks and objects.
+/// For the memory limit, each chunk that waits for its upload counts as at least this many bytes. This also limits the number of
+/// such chunks, and of their S3 objects.
 const MIN_COUNTED_BYTES: usize = 16 << 10;
 
 /// The chunks that wait in memory for a direct upload. The last chunk of a blob is in its [`SealedBlob`](super::SealedBlob).
@@ -57,7 +58,8 @@ impl HeldChunks {
         Some(blobs.get(&(tenant, id))?.get(number as usize)?.stored.clone())
     }
 
-    /// Frees the held chunks of a blob. Returns whether the blob had any, in which case none of its chunks is in the store.
+    /// Frees the chunks of a blob that wait in memory for their upload. Returns whether the blob had such chunks, in which case
+    /// none of its chunks is in the store.
     pub(crate) fn release(&self, tenant: TenantId, id: BlobId) -> bool {
         self.take(tenant, id).is_some()
     }

@@ -42,8 +42,8 @@ impl View {
         Ok((Command::Batch(Batch(commands)), recovery))
     }
 
-    /// Makes the command that encrypts all records written after it. That command must follow the command from
-    /// [`Self::begin_encryption`], in the same batch or later.
+    /// Makes the command that turns on the encryption of records ("sealing"), in addition to that of message data. That command
+    /// must follow the command from [`Self::begin_encryption`], in the same batch or later.
     pub fn begin_sealing(now: Timestamp) -> Result<Command, EncryptionError> {
         build_encryption_marker_command(SEALED, now)
     }
@@ -71,7 +71,8 @@ impl View {
     }
 }
 
-/// Makes the command that sets an encryption marker. The command is rejected if the store has that marker already.
+/// Makes the command that writes the marker record `name`, which says that the store has reached a stage of encryption. The
+/// command is rejected if the store has that marker already.
 pub(crate) fn build_encryption_marker_command(
     name: &str,
     since: Timestamp,
@@ -114,7 +115,8 @@ fn save_unless_present(save: Save) -> Result<Command, EncryptionError> {
         .map_err(impossible)
 }
 
-/// Converts an error of encoding, which cannot occur because the records of keys can always be encoded.
+/// Converts an encoding error into an `EncryptionError`. This is never expected to run, because the records of encryption keys
+/// can always be encoded.
 pub(crate) fn impossible(error: RecordError) -> EncryptionError {
     StoreError::Unreadable(error.to_string()).into()
 }

@@ -92,7 +92,7 @@ impl Keyring {
         Ok(())
     }
 
-    /// A copy of the key records that are cached now.
+    /// Returns a copy of the cached records of encryption keys and markers.
     pub(crate) fn copied(&self) -> BTreeMap<Key, Bytes> {
         self.copy
             .as_ref()
@@ -100,15 +100,16 @@ impl Keyring {
             .unwrap_or_default()
     }
 
-    /// Reloads the cache from `view` after missed writes. `before` is the content of the cache from before the view was taken.
+    /// Reloads the cache of encryption keys from `view`, after this node has missed some writes. `before` is a copy of the cache
+    /// that was made before the view was taken.
     pub(crate) fn reload(&self, view: &View, before: &BTreeMap<Key, Bytes>) -> Result<(), StoreError> {
         let records = key_records(view)?;
         let Some(copy) = &self.copy else {
             return Ok(());
         };
 
-        // Other shards go on committing. A record that has changed in the cache since `before` may be newer than the view, and
-        // is kept.
+        // Other shards may have committed since the view was taken. So a cached record that differs from the earlier copy
+        // `before` may be newer than the view, and is kept.
         let mut copy = copy.write();
         if !view.is_partial() {
             copy.retain(|key, value| records.contains_key(key) || before.get(key) != Some(&*value));
@@ -179,8 +180,8 @@ impl Keyring {
 
     fn root_in_file(&self, records: KeyRecords<'_>) -> Option<AesKey> {
         let file = key_file::read(self.dir.as_deref()?).ok()?;
-        // Reject the file only if it is known to belong to another store. If the store's records are unreadable, the file
-        // stands in for them.
+        // Ignore the key file only if it is known to belong to another store. If the store's own key records are unreadable, the
+        // key file is used in their place.
         if matches!(file.is_of(records), Ok(false)) {
             return None;
         }

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::SealedBlob;
 
-/// The one thing that a pending blob needs from the store. As a trait, it keeps commands from depending on the queue in which
-/// they wait.
+/// Deletes the chunks of a blob that no command has accepted. This is a trait so that commands, which own such blobs, do not
+/// depend on the committer's queue, which holds commands.
 pub(super) trait DiscardChunks: Debug + Send + Sync {
     fn discard_chunks(&self, tenant: TenantId, id: BlobId, chunks: u32);
 }
@@ -24,7 +24,7 @@ pub struct PendingBlob {
 }
 
 impl From<SealedBlob> for PendingBlob {
-    /// Wraps a blob without taking over its chunks: dropping the result deletes nothing.
+    /// Makes a `PendingBlob` that is not responsible for the blob's chunks: dropping the result deletes nothing.
     fn from(sealed: SealedBlob) -> Self {
         Self { sealed, store: None }
     }

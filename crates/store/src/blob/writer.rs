@@ -91,7 +91,8 @@ impl BlobWriter {
 
         let mut rest = octets;
         while !rest.is_empty() {
-            // A full chunk is written only when more data follows, because the last chunk must travel in the command.
+            // A full chunk is written only when more data follows, because the blob's last chunk is not written here: it becomes
+            // part of the command that accepts the blob.
             if self.filling.len() == self.chunk_octets {
                 self.write_chunk().await?;
             }
@@ -113,7 +114,7 @@ impl BlobWriter {
             checksum: *self.hasher.finalize().as_bytes(),
             chunks: self.chunks + 1,
         };
-        // Keep `drop` from deleting the chunks.
+        // Reset the count of chunks, so that dropping this writer does not delete the chunks of the finished blob.
         self.chunks = 0;
         let headline = self
             .headline
@@ -143,7 +144,8 @@ impl BlobWriter {
         if let Err(EncryptionError::NoTenantKey(_)) = key {
             let proposal = new_tenant_key(keyring.root(&records)?, self.tenant, self.id.id().timestamp())?;
             let answer = self.core.queue.push(Task::Propose(Box::new(proposal)), 0).await;
-            // A rejection is fine: it means that another writer has created the key first.
+            // A rejection of the command that creates the tenant's encryption key is no error: another writer has created the key
+            // first.
             if !matches!(answer, Ok(Ok(_) | Err(ProposeError::Rejected(_)))) {
                 return Err(BlobError::Overloaded);
             }
@@ -191,7 +193,8 @@ impl BlobWriter {
 }
 
 impl Core {
-    /// Writes a chunk that no command refers to yet. The first chunk is written together with the marker of the upload.
+    /// Writes a chunk that no command refers to yet. The first chunk is written together with a marker record, by which an
+    /// unfinished upload is found and cleaned up.
     pub(super) async fn write_chunk(
         &self,
         tenant: TenantId,

@@ -142,8 +142,8 @@ impl CreateAccount {
     }
 }
 
-/// Permanently deletes an account, even a [retired](super::RetireAccount) one, with its mailboxes and collections. Their
-/// contents are removed later, by [`Reap`](super::Reap).
+/// Permanently deletes an account, even a [soft-deleted](super::RetireAccount) one, with its mailboxes, calendars and other
+/// collections. Their contents are removed later, by the garbage collection command [`Reap`](super::Reap).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeleteAccount {
     /// The account's tenant.
@@ -154,7 +154,8 @@ pub struct DeleteAccount {
     pub address: EmailAddress,
     /// All mailboxes of the account. The caller lists them, because a command cannot read a range.
     pub mailboxes: Vec<(MailboxId, MailboxName)>,
-    /// The account's `list_modseq` when the mailboxes were listed.
+    /// The value of the account's `list_modseq` when the caller listed the mailboxes. It detects mailboxes that were created,
+    /// renamed or deleted since.
     pub list_modseq: ModSeq,
 }
 
@@ -221,7 +222,7 @@ impl DeleteAccount {
         let id = self.account.to_string();
         tx.delete(ACCESS_HISTORIES.named(self.tenant, &id));
 
-        // The directory caches these records in memory, so their deletion is published on the change feed.
+        // The server caches these records in memory, so their deletion is published on the change feed.
         for key in [
             ROLES.named(self.tenant, &id),
             SECOND_FACTORS.named(self.tenant, &id),
@@ -291,12 +292,12 @@ pub struct RenameAccount {
     pub domains: Vec<DomainName>,
 }
 
-/// An alias that is changed together with the address of an account.
+/// An alias that points to the old address of a renamed account, and whose targets the rename updates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FollowingAlias {
     /// The address of the alias.
     pub address: EmailAddress,
-    /// The alias's current targets. The rename is `Stale` if they differ.
+    /// The alias's targets as the caller has read them. The rename is rejected as `Stale` if the stored targets differ.
     pub before: Vec<EmailAddress>,
     /// The alias's targets after the rename.
     pub after: Vec<EmailAddress>,

@@ -25,7 +25,7 @@ pub const MAX_BULK_STEPS: usize = 3000;
 pub struct Bulk {
     /// The id of the job, chosen by the caller and shared by all commands of the job.
     pub job: CommandId,
-    /// What this command does with the job's steps.
+    /// Whether this command stores, runs or deletes steps of the job, or copies messages.
     pub action: BulkAction,
 }
 
@@ -34,9 +34,11 @@ pub struct Bulk {
 pub enum BulkAction {
     /// Stores the steps of the job without running them.
     Plan(Vec<BulkStep>),
-    /// Runs the step with this number and deletes it. `Stale` if the step is not stored.
+    /// Runs the job's step with this number, and then deletes the step. The command is rejected as `Stale` if the step is not
+    /// stored.
     Run(u32),
-    /// Copies messages, and stores a step with this number that undoes the copy. `Stale` once undoing has begun with step 0.
+    /// Copies messages, and stores under this number a step that would undo the copy. The command is rejected as `Stale` if the
+    /// undoing of the job has already begun, which it does by running step 0.
     Copy(u32, CopyMessages),
     /// Deletes the steps with these numbers without running them.
     Forget(Range<u32>),
@@ -79,7 +81,8 @@ impl Bulk {
     }
 
     fn copy(&self, number: u32, copy: &CopyMessages, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        // The cluster's leader may have considered the proposing node dead, and begun to undo the copy by running step 0.
+        // If step 0 is gone, the job is being undone and must copy no more: the cluster's leader may have considered the copying
+        // node dead, and run that step.
         if number > 0 && !tx.exists(&step_key(self.job, 0))? {
             return Err(Rejected::Stale("the copy is being undone"));
         }
@@ -118,8 +121,8 @@ fn run_step(step: BulkStep, tx: &mut Transaction<'_>) -> Result<Outcome, Rejecte
         }
         BulkRemoval::Expunge => return build_expunge(mailbox, uids).apply(tx),
         BulkRemoval::UndoCopyOf(source, originals) => {
-            // A copy is deleted only if its original still exists. The source mailbox is checked too, because the messages of a
-            // deleted mailbox are removed later than its state record.
+            // Undoing a copy deletes a copied message only if its original still exists. The source mailbox is checked too,
+            // because the message records of a deleted mailbox stay for a while after the mailbox is gone.
             let has_source = tx.exists(&source.state())?;
             let mut redundant_copies = Vec::new();
             for (copy, original) in uids.into_iter().zip(originals) {

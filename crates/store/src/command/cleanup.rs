@@ -36,7 +36,8 @@ use crate::{
     },
 };
 
-/// Removes some of the records that remain of a deleted mailbox, collection or blob. The outcome says whether all are gone.
+/// Garbage collection: removes a bounded number of the records that remain of a deleted mailbox, collection (such as a calendar)
+/// or blob. The outcome says whether all are gone.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Reap {
     /// The tenant that owned the deleted object.
@@ -68,7 +69,8 @@ pub enum ReapStep {
     },
     /// At most [`MAX_SWEEP`] chunks of a deleted blob.
     Chunks(BlobId),
-    /// At most [`MAX_SWEEP`] records of a deleted collection. An empty list removes the collection's tombstone.
+    /// Removes at most [`MAX_SWEEP`] records of a deleted collection, such as a calendar. With an empty list, removes the
+    /// tombstone that marks the collection as deleted.
     Collection(MailboxId, Vec<Key>),
 }
 
@@ -152,7 +154,8 @@ impl Reap {
             return Ok(true);
         };
 
-        // The step is rounded down to whole objects of the bucket, so that no step ends in the middle of an object.
+        // Round the number of chunks down to a multiple of the chunks in one S3 object, so that no object is deleted only in
+        // part.
         let step = MAX_SWEEP as u32 / CHUNKS_PER_OBJECT * CHUNKS_PER_OBJECT;
         let next = rest.chunks.min(rest.next.saturating_add(step));
         delete_chunks(self.tenant, blob, rest.next..next, tx)?;
@@ -192,7 +195,7 @@ fn reap_message(
 pub struct Sweep {
     /// The tenant of the records. It is ignored for results of commands, bans and the audit log, which belong to no tenant.
     pub tenant: TenantId,
-    /// Records from this time on stay, even if they are listed.
+    /// The cutoff time. Records from this time or later are not deleted, even if they are listed in `rows`.
     pub before: Timestamp,
     /// The records to delete if they are old enough.
     pub rows: SweepRows,
@@ -203,9 +206,10 @@ pub struct Sweep {
 pub enum SweepRows {
     /// The stored outcomes of the commands with these ids.
     Results(Vec<CommandId>),
-    /// Steps of the history of messages. The steps of a message that is still in the spool are kept.
+    /// Entries ("steps") in the delivery history of messages. The entries of a message that is still in the spool are kept.
     Trail(Vec<TrailKey>),
-    /// Attempts of webhooks, by their names. The caller has checked their age.
+    /// Logged attempts to call webhooks, by the names of their records. The caller has checked that they are old enough to be
+    /// deleted.
     WebhookAttempts(Vec<String>),
     /// Records of expunged messages of one mailbox, from the oldest on.
     Vanished {
@@ -218,7 +222,7 @@ pub enum SweepRows {
     Bans(Vec<Network>),
     /// Entries of the audit log.
     Audit(Vec<ReceiptId>),
-    /// Records of removed items of one collection, from the oldest on.
+    /// The records that tell clients which items were removed from one collection (such as a calendar), from the oldest on.
     RemovedItems {
         /// The collection from which the items were removed.
         collection: MailboxKey,

@@ -35,10 +35,10 @@ const MAX_SHARE_PROPERTY_OCTETS: usize = 2 << 10;
 /// How many kinds of components a collection may accept.
 const MAX_COMPONENTS: usize = 8;
 
-/// Creates a collection.
+/// Creates a collection: a calendar, task list, address book, set of notes or file folder.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CreateCollection {
-    /// The owner of the new collection, and an unused id.
+    /// The tenant and account that will own the new collection, and an unused id for the collection.
     pub collection: MailboxKey,
     /// The kind of items that the collection holds.
     pub kind: CollectionKind,
@@ -92,7 +92,7 @@ impl CreateCollection {
     }
 }
 
-/// Changes a collection, and raises its MODSEQ.
+/// Changes or deletes a collection, such as a calendar. A change raises the collection's modification sequence number (MODSEQ).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ChangeCollection {
     /// The collection to change.
@@ -104,7 +104,8 @@ pub struct ChangeCollection {
 /// A change of a collection.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum CollectionChange {
-    /// Sets and removes properties: those of the collection if the account is its owner, or else the grantee's own properties.
+    /// Sets and removes WebDAV properties, such as the colour. If the given account owns the collection, the collection's
+    /// properties change; otherwise that account's personal properties for the shared collection change.
     Properties(AccountId, Vec<(String, Option<String>)>),
     /// Gives another account of the tenant access to the collection. `None` revokes the access.
     Share(AccountId, Option<AccessLevel>),
@@ -138,7 +139,8 @@ impl ChangeCollection {
                 let mut list: CollectionList = tx.find(&list_key)?.unwrap_or_default();
                 list.own.remove(&key.mailbox);
                 tx.put(list_key, &list)?;
-                // Saving the counters with a size of 0 subtracts the items from the usage of account and tenant.
+                // Set the collection's size to 0, so that saving its counters subtracts all its items from the quota usage of
+                // account and tenant.
                 open.state.octets = 0;
                 open.save(tx)?;
                 delete(key, tx)?;
@@ -176,7 +178,8 @@ fn set_share(
         return Err(Rejected::NotPermitted("a collection has one owner"));
     }
 
-    // Drop deleted collections from the grantee's list, and deleted accounts from the collection's shares.
+    // Clean up while sharing changes: remove deleted collections from the list of the account that gets access (the grantee), and
+    // deleted accounts from those that the collection is shared with.
     let mut list: CollectionList = tx.find(&keys::list(tenant, grantee))?.unwrap_or_default();
     for (owner, id) in std::mem::take(&mut list.shared) {
         if id != key.mailbox && tx.exists(&MailboxKey::new(tenant, owner, id).collection_state())? {
@@ -298,8 +301,8 @@ pub(super) fn reap(
     Ok(records.is_empty())
 }
 
-/// Deletes the listed records of removed items that are older than `before`, and raises the collection's floor, the MODSEQ up to
-/// which removals are forgotten.
+/// Deletes the listed records of item removals that are older than `before`. Also raises the collection's `floor`: the MODSEQ up
+/// to which clients can no longer be told about removals.
 pub(super) fn sweep(
     key: &MailboxKey,
     modseqs: &[ModSeq],

@@ -25,7 +25,8 @@ use crate::{
 /// remembered as a correspondent, because declining a spam invitation must not admit further ones.
 pub const REPLY_PROTOCOL: &str = "calendar-reply";
 
-/// The text as which [`Mark::TooManyNewRecipients`] is stored among a message's verdicts.
+/// The stored text of [`Mark::TooManyNewRecipients`], which says that recipients are held because the sender has written to too
+/// many new addresses.
 pub const TOO_MANY_NEW: &str = marks::TOO_MANY_NEW;
 
 /// How many address digests each of an account's 256 records holds. The oldest digest is dropped first.
@@ -48,12 +49,13 @@ pub(super) fn remember(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<()
     let Some(account) = spooled.arrival.login else {
         return Ok(());
     };
-    // The protocol "local" marks a copy for another tenant, which carries the login of the original submission.
+    // A message with the protocol name "local" is this server's copy for another tenant. The copy still names the sender's
+    // account, but is no new submission.
     if ["local", REPLY_PROTOCOL].contains(&spooled.arrival.protocol.as_str()) {
         return Ok(());
     }
-    // Recipients that are held for being too many new ones are not remembered. Otherwise sending the message again would evade
-    // the limit.
+    // Remember nothing if recipients were held because the sender exceeded the limit on new recipients. Otherwise they would no
+    // longer count as new, and sending the message again would evade the limit.
     if spooled.arrival.has_mark(Mark::TooManyNewRecipients) {
         return Ok(());
     }

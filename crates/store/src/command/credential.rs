@@ -169,7 +169,7 @@ impl AddIdentity {
     }
 }
 
-/// Removes an identity of an account.
+/// Withdraws an account's permission to send as another address or domain (a sender identity).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RemoveIdentity {
     /// The account's tenant.
@@ -255,8 +255,9 @@ impl ResumeAccount {
     }
 }
 
-/// Stores the secret from which the SCRAM salts of unknown accounts are derived. The command is proposed at every start, but
-/// only the first secret is kept, so that the salts never change.
+/// Stores the secret from which fake SCRAM salts for unknown accounts are derived, so that a login attempt does not reveal
+/// whether an account exists. The command is proposed at every start, but only the first secret is kept, so that the salts never
+/// change.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KeepDecoyKey {
     /// The secret: random bytes.

@@ -46,9 +46,10 @@ pub struct Deliver {
     pub account: AccountId,
     /// Mailboxes to create before the message is stored.
     pub new_mailboxes: Vec<NewMailbox>,
-    /// The versions of the message to store, each with its mailboxes. May be empty.
+    /// The versions of the message to store, each with the mailboxes that get it. Versions differ if a script has edited the
+    /// header. Empty if nothing is stored.
     pub filings: Vec<Filing>,
-    /// The result for the recipient if nothing is stored: `Delivered` or `Bounced`.
+    /// The delivery result to record for the recipient if the message is stored in no mailbox: `Delivered` or `Bounced`.
     pub unfiled: Settlement,
     /// Redirects, replies and notifications to add to the spool. Their data is deleted when a rejected command is dropped.
     pub sent: Vec<(Accept, Arc<PendingBlob>)>,
@@ -58,14 +59,16 @@ pub struct Deliver {
     pub note: String,
 }
 
-/// A version of a message, and the mailboxes that get it.
+/// One version of a delivered message, with either the original or an edited header, and the mailboxes in which this version is
+/// stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Filing {
     /// The message data with an edited header. With `None`, the data in the spool is shared.
     pub edited: Option<Arc<PendingBlob>>,
     /// The header fields that this delivery adds, and the summary for IMAP.
     pub summary: MessageSummary,
-    /// The message's thread, unless the account knows one of its Message-IDs.
+    /// The conversation thread proposed for the message. If one of its Message-IDs is already known in the account, the message
+    /// joins that existing thread instead.
     pub thread: ThreadId,
     /// The date that IMAP reports as INTERNALDATE.
     pub internal_date: Timestamp,
@@ -120,7 +123,7 @@ impl Deliver {
             create.apply(tx)?;
         }
 
-        // The history and the event name only the first stored copy.
+        // If the message is stored in several mailboxes, its delivery history and the webhook event name only the first copy.
         let mut first = None;
         for filing in &self.filings {
             let appended = self.store_filing(filing, first.is_none(), &pending.message, tx)?;
@@ -151,7 +154,8 @@ impl Deliver {
         Ok(Outcome::Done)
     }
 
-    /// Writes the records of `self.tracked`, and adds the filters' note to the message's history.
+    /// Writes the records by which Sieve's `vacation` and `duplicate` recognise later deliveries. Also adds the description of
+    /// what filters and scripts did (`self.note`) to the message's delivery history.
     fn write_tracking_and_note(&self, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
         for tracked in &self.tracked {
             let key = TRACKED.named(self.tenant, &tracked.name);
@@ -173,7 +177,8 @@ impl Deliver {
             },
             headline: Headline::default(),
         };
-        // The note is stored as step 0 of the recipient, which is free because delivery attempts are numbered from 1.
+        // In the delivery history, the description of what the filters did is stored as the recipient's entry number 0. That
+        // number is free because delivery attempts are numbered from 1.
         tx.put(
             TrailKey::of_recipient(self.message, self.recipient, 0).key(self.tenant),
             &step,
@@ -193,8 +198,8 @@ impl Deliver {
             None => (spooled.blob(self.message), spooled.octets),
         };
 
-        // Messages of an account with the same id must have the same content (RFC 8474 §5.1), so further versions get the id of
-        // their blob.
+        // Messages of an account with the same id must have the same content (RFC 8474 §5.1). So only the first stored version
+        // keeps the message's id, and each further version uses the id of its own blob.
         let message = if is_first {
             self.message
         } else {

@@ -280,7 +280,7 @@ impl DeleteAlias {
 }
 
 /// Adds `by` to the count of addresses in the domain of `address`. Fails if that domain does not belong to the tenant, or if a
-/// new address has the form of a masked address.
+/// new address has the form that is reserved for masked (generated, disposable) addresses.
 pub(super) fn adjust_address_count(
     tenant: TenantId,
     address: &EmailAddress,

@@ -81,7 +81,7 @@ impl SetWebhook {
     }
 }
 
-/// Publishes an event that no other command causes.
+/// Publishes an event to webhooks and event streams, without changing other data. Used for events that no other command causes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Emit {
     /// The event to publish.
@@ -148,7 +148,8 @@ pub(super) fn publish_received_for<'r>(
     let incoming = to.filter(|(_, route)| match route {
         Route::Local(_) | Route::Discard | Route::List => true,
         Route::Remote(_) | Route::Forward { .. } => is_from_outside,
-        // The copy for another tenant gets its own event in that tenant.
+        // No `message.received` event here for these recipients. Mail for another tenant gets its event in that tenant, when the
+        // copy is accepted there.
         Route::Tenant(_) | Route::Webhook(_) | Route::Archive(_) | Route::Members { .. } => false,
     });
     let to = Vec::from_iter(incoming.map(|(address, route)| (address.clone(), local_account(route))));
@@ -192,8 +193,8 @@ pub(super) fn publish_attempt(
     }
 
     let kind = match (&recipient.route, settlement) {
-        // An administrator has released or held a scheduled submission. Its sender can no longer cancel it, and the scheduled
-        // release will not announce it, so it is announced now.
+        // An administrator has released or held a message that was scheduled for later sending. Its sender can no longer cancel
+        // it, and no event will be published at the scheduled time, so `message.received` is published now.
         (
             Route::Local(_) | Route::Discard | Route::List,
             Some(Settlement::Deferred { why, .. } | Settlement::Held { why }),
@@ -202,7 +203,7 @@ pub(super) fn publish_attempt(
         | (_, Some(Settlement::Held { .. })) => return Ok(()),
         // Mail from outside that is passed on to another tenant causes no event in this tenant.
         (Route::Tenant(_), _) if message.login.is_none() => return Ok(()),
-        // Mail in quarantine is announced as received when it is released.
+        // For mail in quarantine, the event `message.received` is published only when the mail is released.
         (_, Some(Settlement::Deferred { .. })) if recipient.is_quarantined() && message.login.is_none() => {
             EventType::MessageReceived
         }
@@ -345,7 +346,8 @@ fn publish(
         return Ok(());
     }
 
-    // The webhooks become recipients of the message itself if it has room for them, or else of a new message.
+    // A webhook call is queued as a recipient in the spool. The webhooks are added to the message that the event is about if it
+    // has room for more recipients, or else to a new message.
     match mail {
         Some((id, message)) if usize::from(message.recipients) + recipients.len() <= MAX_RECIPIENTS => {
             add_recipients(tenant, id, message, &recipients, tx)
@@ -397,7 +399,8 @@ pub(super) fn add_recipients(
     tx.put(message_key(tenant, id), message)
 }
 
-/// Adds an entry to the due index, and notifies the recipient's delivery queue.
+/// Schedules a delivery attempt: adds the recipient to the index of recipients by due time, and notifies the recipient's delivery
+/// queue.
 pub(super) fn schedule(tenant: TenantId, key: DueKey, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     tx.put(key.key(tenant), &Due)?;
     tx.notify(Change::Deferred {
@@ -419,7 +422,8 @@ fn spool_for_webhooks(
     mail: Option<(MessageId, &SpoolMessage)>,
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
-    // The system tenant has no queue, so events of the server use the queue of the default tenant.
+    // Server-wide events belong to the pseudo-tenant `SYSTEM_TENANT`, which has no mail queue. So their webhook calls use the
+    // queue of the default tenant.
     let tenant = if tenant == SYSTEM_TENANT {
         DEFAULT_TENANT
     } else {

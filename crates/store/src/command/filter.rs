@@ -20,20 +20,21 @@ pub const MAX_TOKEN_OCTETS: usize = 4096;
 pub struct Train {
     /// The spam model to train: that of an account, or that of the server.
     pub model: ModelKey,
-    /// The messages to learn or forget, or the new consent.
+    /// The change to the training data: messages to learn or forget, or whether the account shares its training with the
+    /// server-wide model.
     pub change: TrainingChange,
 }
 
 /// A change of the training data of a spam model.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum TrainingChange {
-    /// Labels messages as spam or ham; each comes with its tokens. An explicit label replaces an earlier label, and a move that
-    /// reverses an earlier move restores the label from before that move. An implicit label is skipped if the message already
-    /// has a label, or if a daily limit is reached.
+    /// Labels messages as spam or ham; each message comes with its tokens. An explicit label replaces an earlier label. Moving a
+    /// message back, into or out of Junk, restores the label from before the first move. An implicit label (inferred from actions
+    /// such as reading) is skipped if the message already has a label, or if a daily limit is reached.
     Learn(Vec<(MessageId, Label, Bytes)>),
-    /// Deletes the training events of these messages.
+    /// Deletes the training examples (label and tokens) of these messages.
     Forget(Vec<MessageId>),
-    /// Gives or withdraws the account's consent that the server-wide model uses its training events.
+    /// Gives or withdraws the account's consent that the server-wide model uses its training examples.
     Share(bool),
 }
 
@@ -101,7 +102,7 @@ impl Train {
         self.replace(*message, new, training, tx)
     }
 
-    /// Replaces or deletes the training event of a message, and updates the counts of spam and ham.
+    /// Replaces or deletes the training example (label and tokens) of a message, and updates the counts of spam and ham.
     fn replace(
         &self,
         message: MessageId,

@@ -64,9 +64,10 @@ pub struct NewMessage {
     pub flags: Flags,
     /// The date that IMAP reports as INTERNALDATE.
     pub internal_date: Timestamp,
-    /// The message's thread, unless the account knows one of its Message-IDs. With `None`, a new thread is suggested.
+    /// The conversation thread proposed for the message; `None` proposes a new thread. If one of its Message-IDs is already known
+    /// in the account, the message joins that existing thread instead.
     pub thread: Option<ThreadId>,
-    /// How much of the message was parsed for `summary`.
+    /// Whether all, part or none of the message's MIME structure was parsed to build its IMAP summary.
     pub parsed: Parsed,
     /// The encoded envelope, body structure and header fields; see [`MessageSummary::summary`].
     pub summary: Option<Bytes>,
@@ -136,7 +137,7 @@ impl ImportMessages {
             expunge(mailbox, vec![uid], tx)?;
 
             // Replacing a message by one that is no larger skips the quota check, so that users can make room by removing
-            // attachments. This does not apply if a copy still keeps the old data.
+            // attachments. The quota is still checked if another copy of the replaced message keeps its data from being freed.
             if mailbox.account == self.mailbox.account
                 && others.is_empty()
                 && first.blob.sealed.blob.octets <= replaced.size
@@ -187,7 +188,8 @@ impl CopyMessages {
 
         let mut uids = Vec::new();
         let mut blobs = Vec::new();
-        // UIDs from the source's UIDNEXT on are left out: in a copy within one mailbox, they could name the new copies.
+        // Skip UIDs that did not exist before this command (UIDNEXT and above). When source and destination are the same mailbox,
+        // such UIDs could otherwise select the new copies.
         for &uid in resolve_uids(&self.uids, &source).range(..source.uid_next) {
             let Some(row) = tx.find::<MailboxMessage>(&from.message(uid))? else {
                 continue;
@@ -244,8 +246,8 @@ impl CopyMessages {
     }
 }
 
-/// Checks the quota for copies within one account, which may use up to twice the quotas of account and tenant. Above that, as
-/// after a quota was lowered, only the first copy of each message is allowed.
+/// Checks the quota after messages were copied within one account. Such copies may fill up to twice the quota of the account and
+/// of the tenant. Beyond that, for example after a quota was lowered, a message may be copied only if it has no other copy yet.
 fn check_quota_for_own_copies(
     to: &MailboxKey,
     blobs: &[BlobId],

@@ -1,4 +1,4 @@
-//! Commands on the items of a collection.
+//! Commands on the items of a collection: the events, tasks, contacts, notes and files in calendars, address books and folders.
 //!
 //! Each command names the version of the item that the caller has read, and is rejected as [`Stale`](Rejected::Stale) if the
 //! item has changed since. So every precondition that the caller has checked still holds when the command is applied.
@@ -47,7 +47,7 @@ impl From<&Item> for ItemVersion {
     }
 }
 
-/// Adds or replaces an item. The outcome is [`Outcome::ItemWritten`].
+/// Adds or replaces an item (an event, task, contact, note or file) in a collection. The outcome is [`Outcome::ItemWritten`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PutItem {
     /// The collection that gets the item.
@@ -204,7 +204,7 @@ impl MoveItem {
     }
 }
 
-/// The counters of a collection while a command changes them.
+/// The counters of a collection (such as a calendar), loaded into memory while a command changes the collection's items.
 pub(super) struct OpenCollection {
     key: MailboxKey,
     pub(super) state: CollectionState,
@@ -238,7 +238,7 @@ impl OpenCollection {
         Ok(self.state.last_id)
     }
 
-    /// Stores an item with the next MODSEQ.
+    /// Stores an item in the collection, and gives the item the collection's next modification sequence number (MODSEQ).
     fn insert(
         &mut self,
         mut item: Item,

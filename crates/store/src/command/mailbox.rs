@@ -115,7 +115,8 @@ pub struct RenameMailbox {
     pub to: MailboxName,
     /// The mailbox and all its descendants. The caller lists them, because a command cannot read a range.
     pub mailboxes: Vec<RenamedMailbox>,
-    /// The account's `list_modseq` when the mailboxes were listed.
+    /// The value of the account's `list_modseq` when the caller listed the mailboxes. It detects mailboxes that were created,
+    /// renamed or deleted since.
     pub list_modseq: ModSeq,
 }
 

@@ -71,9 +71,10 @@ pub struct Append {
     pub flags: Flags,
     /// The date that IMAP reports as INTERNALDATE.
     pub internal_date: Timestamp,
-    /// The message's thread, unless the account knows one of its Message-IDs.
+    /// The conversation thread proposed for the message. If one of its Message-IDs is already known in the account, the message
+    /// joins that existing thread instead.
     pub thread: ThreadId,
-    /// How much of the message was parsed for `summary`.
+    /// Whether all, part or none of the message's MIME structure was parsed to build its IMAP summary.
     pub parsed: Parsed,
     /// The encoded envelope, body structure and header fields; see [`MessageSummary::summary`].
     pub summary: Option<Bytes>,
@@ -185,7 +186,8 @@ impl AddedMessage {
         account.modseq = modseq;
         mailbox.highest_modseq = modseq;
         if uid < mailbox.uid_next {
-            // Readers look for new messages only above the UIDs that they know. Raising the floor makes them reread the whole mailbox.
+            // The message was inserted below UIDs that clients already know, where they do not look for new messages. Raising
+            // `vanished_floor` makes them read the whole mailbox again.
             mailbox.vanished_floor = modseq;
         } else {
             let uid_next = uid.next();
@@ -193,7 +195,8 @@ impl AddedMessage {
         }
         count_flags(&mut mailbox, None, Some(self.flags.system));
 
-        // A copy within the account keeps its document id and its thread. A new message gets both here.
+        // A copy within the account keeps the original's number in the search index (document id) and its conversation thread. A
+        // message that is new to the account gets both here.
         let document = match self.document {
             Some(document) => document,
             None => allocate_document_id(&mut account)?,

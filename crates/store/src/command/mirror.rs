@@ -2,7 +2,7 @@
 //! server.
 //!
 //! Readers follow a mailbox by asking for the UIDs above those that they know. Where these commands break that order, they raise
-//! the [floor](MailboxState::vanished_floor), so that every reader rereads the whole mailbox.
+//! the mailbox's [`vanished_floor`](MailboxState::vanished_floor), so that every reader rereads the whole mailbox.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,8 +25,9 @@ use crate::{
     },
 };
 
-/// Raises the counters of a mailbox to those of its original on another server. Clients that know a lower MODSEQ are told that
-/// all missing messages have vanished, because expunges on the other server have left no records here.
+/// For a migration: raises a mailbox's UIDNEXT and MODSEQ to those of its original on another server, and may adopt that
+/// mailbox's UIDVALIDITY. Clients that know a lower MODSEQ are told that all missing messages have vanished, because expunges on
+/// the other server have left no records here.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AlignMailbox {
     /// The local copy of the mailbox.

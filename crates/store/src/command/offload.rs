@@ -28,8 +28,8 @@ pub enum Offload {
     Finish(StoredObject),
     /// Marks an object as unused, if its upload is still pending.
     Abandon(ObjectName),
-    /// Removes the record of an unused object after the object was deleted from the bucket. The time is when the object became
-    /// unused.
+    /// Removes the record of an unused S3 object, after the object was deleted from the bucket. The timestamp says when the
+    /// object became unused, and is part of the record's key.
     Forget(Timestamp, ObjectName),
     /// Like `Finish`, but also replaces an object that is in use, and is rejected if the upload was abandoned. Used for
     /// encrypted copies of objects and for direct uploads.
@@ -51,8 +51,8 @@ impl Offload {
     }
 }
 
-/// Whether an object may contain unencrypted chunks, because the store is sealed but was not completely encrypted when the
-/// upload began.
+/// Whether an S3 object may contain unencrypted chunks although the store encrypts all new data. That is the case if the object's
+/// upload began before the encryption of existing data was complete.
 fn may_be_unencrypted(object: &StoredObject, tx: &Transaction<'_>) -> Result<bool, Rejected> {
     Ok(match tx.find::<EncryptionMark>(&all_encrypted_marker_key())? {
         Some(complete) => object.name.upload.timestamp() < complete.since,
@@ -64,7 +64,8 @@ fn replace(object: &StoredObject, tx: &mut Transaction<'_>) -> Result<(), Reject
     if !tx.exists(&bucket::pending(&object.name))? {
         return Err(Rejected::Stale("the upload was abandoned"));
     }
-    // If the blob was deleted, its old object is left in place: the object stands for the blob's chunks until they are reaped.
+    // Release the old S3 object only if the blob still exists. The object of a deleted blob is left to garbage collection, which
+    // removes it together with the blob's chunks.
     if tx.exists(&blob::blob(object.name.tenant, object.name.blob))? {
         release_object(bucket::used(&object.name), tx)?;
     }

@@ -39,14 +39,15 @@ use crate::{
 
 const ALREADY_RELEASED: Rejected = Rejected::Stale("the message has been released");
 
-/// Changes the submissions or snoozes of an account, and moves their messages.
+/// Changes an account's outbox, which lists its JMAP email submissions and snoozed messages, and moves the affected messages
+/// between mailboxes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ChangeOutbox {
     /// The account's tenant.
     pub tenant: TenantId,
     /// The account whose outbox changes.
     pub account: AccountId,
-    /// The change of a submission or a snooze.
+    /// The change to make to one email submission or snoozed message.
     pub change: OutboxChange,
 }
 
@@ -68,28 +69,31 @@ pub enum OutboxChange {
         submission: SubmittedMail,
         /// The SMTP envelope of the submission, as JMAP shows it.
         envelope: SubmittedEnvelope,
-        /// How the draft is moved, and whether it waits in the destination mailbox as a scheduled email.
+        /// Where to move the draft after the submission, if anywhere. The flag is true if the email waits in that mailbox until
+        /// its scheduled send time.
         draft: Option<(EmailMove, bool)>,
-        /// The outbox revision that the client has seen. If given, the command is `Stale` unless that is still the current
-        /// revision.
+        /// The revision (change counter) of the outbox that the client has seen. If given, the command is rejected as `Stale`
+        /// unless the outbox still has this revision.
         revision: Option<u64>,
     },
-    /// Makes a scheduled message due, and moves its waiting email to the given mailbox. If that email is gone or marked
-    /// `\Deleted`, the submission is canceled instead.
+    /// Starts the delivery of a message whose scheduled send time has come, and moves the user's copy from the mailbox where it
+    /// waits to the given mailbox. If that copy is gone or marked `\Deleted`, the submission is canceled instead.
     Release(MessageId, Option<MailboxId>),
     /// Removes a scheduled message from the spool, and makes its email a draft again. `Stale` if the queue may have begun to
     /// deliver it.
     Cancel(MessageId, Option<EmailMove>),
-    /// Records how many steps the history of a submitted message has, in [`SubmittedMail::steps`].
+    /// Records how many entries the delivery history of a submitted message has, in [`SubmittedMail::steps`]. This counts as a
+    /// change of the submission.
     Progress(MessageId, Option<u32>),
-    /// Removes the record of a submission, unless the submission still waits for its release.
+    /// Removes the record of a submission, unless the message still waits for its scheduled send time.
     Expire(MessageId),
     /// Snoozes the email with this id: moves it away until the given time.
     Snooze(MessageId, EmailMove, Timestamp),
     /// Ends the snooze of the message with this mailbox and UID, and moves it to the given mailbox, unread and with the keyword
     /// `$new`.
     Wake((MailboxId, Uid), Option<MailboxId>),
-    /// Changes nothing, but notifies subscribers of other changes in the same batch.
+    /// Changes nothing in the outbox, but publishes an outbox notification on the change feed, to announce what other commands in
+    /// the same batch have changed.
     Notify,
 }
 
@@ -186,7 +190,7 @@ impl ChangeOutbox {
         let place = self.move_email(&EmailMove { from, to }, tx)?;
         self.change_flags(place, FlagChange::Remove(Flags::new(SystemFlags::SEEN, [])), tx)?;
 
-        // The keyword is left out if the mailbox or the message has reached its limit of keywords.
+        // Add the keyword `$new`, unless the mailbox or the message has reached its limit of keywords.
         let new = Flags::new(SystemFlags::default(), Keyword::new("$new").ok());
         match self.change_flags(place, FlagChange::Add(new), tx) {
             Ok(()) | Err(Rejected::TooLarge { .. }) => Ok(()),
@@ -249,7 +253,8 @@ impl ChangeOutbox {
         let Some((message, mut recipients)) = self.read_spooled(id, tx)? else {
             return Ok(());
         };
-        // Only recipients that still wait for this release become due. An administrator may have held or released the others.
+        // Start the delivery only to recipients that still wait for the scheduled send time. An administrator may have held or
+        // released the other recipients.
         recipients.retain(|(_, recipient)| recipient.awaits_release());
         let to = recipients
             .iter()
@@ -269,8 +274,8 @@ impl ChangeOutbox {
         Ok(())
     }
 
-    /// Removes the submission's remaining recipients from the spool. The status becomes `Canceled` only if no recipient has ever
-    /// been due, and `Final` otherwise.
+    /// Removes the submission's remaining recipients from the spool. The status becomes `Canceled` only if no delivery can have
+    /// begun, and `Final` otherwise.
     fn cancel(
         &self,
         submission: &mut SubmittedMail,
@@ -399,8 +404,8 @@ impl ChangeOutbox {
 
 type Recipients = Vec<(RecipientNumber, SpoolRecipient)>;
 
-/// Whether the queue cannot have started a delivery to this recipient. Each hold and each release counts as an attempt, so a
-/// recipient that is held after one attempt has never been due.
+/// Whether the queue cannot have started a delivery to this recipient. Holding and releasing each count as one attempt, so a held
+/// recipient with only one attempt went straight from waiting to being held.
 fn was_never_due(recipient: &SpoolRecipient) -> bool {
     let is_held = matches!(recipient.state, RecipientState::Held { .. });
     recipient.awaits_release() || (is_held && recipient.attempts == 1)
@@ -410,7 +415,8 @@ fn envelope_key(tenant: TenantId, account: AccountId, message: MessageId) -> Key
     SUBMITTED_ENVELOPES.named(tenant, &format!("{account}/{message}"))
 }
 
-/// Returns the submission of a message for a change, and marks it as modified in a new revision of the outbox.
+/// Returns the submission record of a message so that the caller can change it. Raises the outbox's revision, and marks the
+/// submission as modified in that revision.
 fn edit_submission(outbox: &mut Outbox, message: MessageId) -> Result<&mut SubmittedMail, Rejected> {
     let found = outbox
         .submissions

@@ -178,7 +178,8 @@ impl UndeleteAccount {
         tx.put(tenant_state(tenant), &state)?;
         adjust_address_count(tenant, &self.address, 1, tx)?;
 
-        // A new `list_modseq` makes a `DeleteAccount` stale that was prepared while the account was retired.
+        // Raise the account's `list_modseq`, so that a `DeleteAccount` command that was prepared while the account was
+        // soft-deleted is rejected as stale.
         let mut own: AccountState = tx.get(&account_state(tenant, self.account), Rejected::NoSuchAccount)?;
         own.modseq = next_modseq(&own)?;
         own.list_modseq = own.modseq;

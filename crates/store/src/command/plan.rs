@@ -115,7 +115,8 @@ impl TenantPlan {
     }
 }
 
-/// Reads the plan of a tenant. A tenant without a stored plan is active and has no limits here.
+/// Reads the plan of a tenant: its limits, features and status. Without a stored plan, the result is an active plan without
+/// limits.
 pub(super) fn read_plan(tenant: TenantId, tx: &Transaction<'_>) -> Result<TenantPlan, Rejected> {
     Ok(tx.find(&PLANS.named(tenant, ONLY))?.unwrap_or_default())
 }
@@ -124,7 +125,8 @@ pub(super) fn read_plan(tenant: TenantId, tx: &Transaction<'_>) -> Result<Tenant
 pub(super) fn count_message(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     let tenant = spooled.tenant;
     let arrival = &spooled.arrival;
-    // The protocol "local" marks a copy for another tenant, which carries the login of the original but does not count as sent.
+    // A message with the protocol name "local" is this server's copy for another tenant. The copy still names the sender's
+    // account, but does not count as sent.
     let is_sent = (arrival.login.is_some() && arrival.protocol != "local")
         || [SCRIPT_PROTOCOL, LIST_PROTOCOL].contains(&arrival.protocol.as_str());
     let is_for_mailbox = spooled

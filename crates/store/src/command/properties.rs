@@ -1,5 +1,5 @@
-//! Commands on subscriptions, access control lists, metadata and the mark for `\Recent`. None of these commands assigns a
-//! MODSEQ.
+//! Commands on subscriptions, access control lists, IMAP metadata, and the highest UID that was reported as `\Recent`. None of
+//! these commands assigns a MODSEQ.
 
 use std::collections::BTreeSet;
 
@@ -250,7 +250,8 @@ impl SetMetadata {
     }
 }
 
-/// Raises the [`RecentMark`] of a mailbox. The outcome is [`Outcome::MarkedRecent`].
+/// Records that a mailbox's messages up to a UID were reported to a session as `\Recent`, by raising the mailbox's
+/// [`RecentMark`]. The outcome is [`Outcome::MarkedRecent`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MarkRecent {
     /// The mailbox that the session has selected.

@@ -76,8 +76,8 @@ pub(super) fn release_blob(tenant: TenantId, blob: BlobId, tx: &mut Transaction<
     }
     tx.delete(key);
 
-    // Chunks are deleted at once only in the first half of the transaction's write limit. The second half is reserved for the
-    // command's other messages.
+    // Delete the chunks now only if the blob is small and the transaction has used less than half of its write limit. The other
+    // half is reserved for the command's remaining messages.
     if row.chunks <= MAX_CHUNKS_AT_ONCE && tx.written() < MAX_WRITES / 2 {
         return delete_chunks(tenant, blob, 0..row.chunks, tx);
     }

@@ -68,7 +68,8 @@ pub(super) fn archive(spooled: &Spooled, is_of_list: bool, tx: &mut Transaction<
         tx.put(ARCHIVED.named(tenant, &id.to_string()), &entry)?;
     }
 
-    // The copy for an external archive is one more recipient of the message. Its envelope travels in added header fields.
+    // The copy for an external archive is one more recipient of the message. The original SMTP envelope is passed to the archive
+    // in added header fields.
     let Some(address) = policy.copy_to.filter(|_| !is_of_list) else {
         return Ok(());
     };
@@ -97,7 +98,7 @@ fn build_archive_entry(spooled: &Spooled, tx: &Transaction<'_>) -> Result<Archiv
     let mut accounts = Vec::from_iter(spooled.arrival.login);
     for recipient in &spooled.recipients {
         match recipient.route {
-            // A post was already archived on its way to the mailing list.
+            // Skip the distribution to a mailing list's members: the post was already archived when it arrived for the list.
             Route::Members { .. } => continue,
             Route::Local(account) => {
                 accounts.push(account);

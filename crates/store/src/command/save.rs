@@ -53,7 +53,8 @@ impl Save {
         })
     }
 
-    /// Adds a step to the history of a recipient that has left the spool. Rejected with [`Rejected::Stale`] if that step exists.
+    /// Creates the command that adds an entry ("step") to the delivery history of a recipient that has already left the spool.
+    /// The command is rejected with [`Rejected::Stale`] if that entry exists.
     ///
     /// # Errors
     /// Fails if the step cannot be encoded; see [`record::encode`].
@@ -153,7 +154,8 @@ impl Save {
         }
     }
 
-    /// Writes the mark of a blob upload in progress. Without this mark, no command accepts a blob of several chunks.
+    /// Creates the command that writes the marker record for a blob whose upload is in progress. Without this marker, no command
+    /// accepts a blob of several chunks.
     pub(crate) fn upload_mark(tenant: TenantId, id: BlobId) -> Self {
         Self {
             key: blob::upload(tenant, id),

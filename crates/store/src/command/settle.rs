@@ -42,10 +42,10 @@ pub struct Settle {
     pub message: MessageId,
     /// The number of the recipient within the message.
     pub recipient: RecipientNumber,
-    /// The number of the attempt: the recipient's `attempts` + 1. If two commands settle the same attempt, the second is
-    /// `Stale`.
+    /// The number of the delivery attempt: the recipient's `attempts` + 1. If two commands report a result for the same attempt,
+    /// the second is rejected as `Stale`.
     pub attempt: u32,
-    /// How the attempt ended.
+    /// The result of the delivery attempt: delivered, deferred, bounced or held.
     pub settlement: Settlement,
     /// A new route for the recipient's further attempts; `None` keeps the current route.
     pub route: Option<Route>,
@@ -60,7 +60,8 @@ impl Settle {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let pending = PendingRecipient::find(self.tenant, self.message, self.recipient, self.attempt, tx);
         let step = TrailKey::of_recipient(self.message, self.recipient, self.attempt);
-        // If the attempt has already ended, its step in the history tells whether this very command ended it.
+        // The attempt has already ended, so this command may be a retry. The attempt's entry in the delivery history has the id
+        // of the command that ended the attempt.
         if pending.is_err()
             && let Some(step) = tx.find_undamaged::<TrailStep>(&step.key(self.tenant))?
         {
@@ -337,7 +338,8 @@ impl PendingRecipient {
         tx.put(recipient_key(tenant, message, recipient), &self.recipient)
     }
 
-    /// Ends the current attempt: adds a step to the message's history, and deletes the recipient's entry in the due index.
+    /// Ends the current delivery attempt: adds an entry to the message's delivery history, and removes the recipient from the
+    /// index of recipients by due time.
     fn add_step(&self, actor: &str, event: TrailEvent, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
         let number = self.recipient.attempts.saturating_add(1);
         let step = TrailStep {

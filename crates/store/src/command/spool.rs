@@ -194,7 +194,8 @@ impl Accept {
         let tenant = self.spooled.tenant;
         let blob = &self.spooled.blob;
 
-        // The first step of the message's history shows that this is a repeated command.
+        // If the message's delivery history already records its acceptance, this command is a retry, and the message must not be
+        // queued again.
         if tx.exists(&TrailKey::accepted(self.spooled.message).key(tenant))? {
             return Ok(Outcome::Done);
         }

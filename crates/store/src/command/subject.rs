@@ -30,7 +30,8 @@ impl Command {
                 Receivers::Webhook(owner, _) => *owner,
                 Receivers::All | Receivers::Streams => command.event.tenant,
             },
-            // A settlement that accepts a copy for another tenant changes the counters of that other tenant.
+            // If the result of a delivery attempt comes with a copy of the message for another tenant, that other tenant is
+            // returned, because the command changes its counters.
             Self::Settle(command) => command
                 .accept
                 .as_ref()
@@ -115,8 +116,8 @@ impl Command {
     }
 }
 
-/// Returns the first tenant in a batch other than the system tenant, because a real tenant's records change often and the
-/// server's seldom. Falls back to the system tenant.
+/// Returns the tenant of the first command in a batch that belongs to a real tenant, or else the system tenant (the owner of
+/// server-wide records). Real tenants are preferred because their records change far more often.
 fn tenant_of_batch(commands: &[Command]) -> Option<TenantId> {
     let mut tenants = commands.iter().filter_map(Command::tenant);
     let first = tenants.clone().next();

@@ -1,5 +1,5 @@
-//! Finds the thread of a message that is new to an account. Messages that have or refer to a common Message-ID belong to one
-//! thread.
+//! Finds the conversation thread of a message that is new to an account. Messages that have or refer to a common Message-ID
+//! belong to one thread.
 //!
 //! The threads form a union-find structure in two tables. The command that adds a message also updates the structure, so
 //! messages that arrive at the same time cannot miss each other. A damaged record counts as absent, and never fails a delivery.
@@ -64,8 +64,8 @@ pub(super) fn join(
     Ok(thread_of_own_id.unwrap_or(thread.id))
 }
 
-/// Returns the hashes of the Message-IDs in a summary: the message's own, then the suggested thread, then the ancestors with the
-/// nearest first.
+/// Returns the hashes of the Message-IDs in a message's encoded IMAP summary: the message's own, then the suggested thread, then
+/// the ancestors with the nearest first.
 fn hash_message_ids(summary: &[u8], suggested: ThreadId) -> Vec<ThreadId> {
     // An encoded summary begins with its version, the IMAP envelope and the common header fields.
     let Ok((1, _, header)) = postcard::from_bytes::<(u8, &[u8], &[u8])>(summary) else {
@@ -108,8 +108,8 @@ fn merge(
         }
     }
     let Some(&oldest) = roots.iter().min() else {
-        // All roots are more merges away than a command follows. The message can still join the first thread, because readers
-        // follow any number of merges.
+        // For each of the threads, the chain of merges to its root is longer than a command may follow. The message can still
+        // join the first thread, because queries follow any number of merges.
         return Ok(threads.first().copied());
     };
 

@@ -14,8 +14,8 @@ use crate::{
     },
 };
 
-/// Returns the name and keywords of a mailbox if messages expunged from it are to be kept for undelete. Damaged records count as
-/// absent, because damage must not block a deletion.
+/// Returns the mailbox's name and keywords, which an undelete needs, if messages expunged from it are to be kept for undelete.
+/// Damaged records count as absent, because damage must not block a deletion.
 pub(super) fn find_kept_mailbox(
     key: &MailboxKey,
     tx: &Transaction<'_>,

@@ -46,7 +46,7 @@ impl ChangeUploads {
             all.push((sealed.blob.id, sealed.blob.octets));
         }
 
-        // The newest uploads are counted first, so the oldest exceed the limits.
+        // Go through the uploads from the newest to the oldest, so that the oldest are dropped when a limit is exceeded.
         let mut kept = Vec::new();
         let mut total = 0_u64;
         for (blob, octets) in all.into_iter().rev() {

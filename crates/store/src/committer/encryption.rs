@@ -1,4 +1,4 @@
-//! The part of a batch that encrypts data which is still in plain text, in a store with encryption turned on.
+//! The methods of the committer's `Batch` that encrypt data which is still in plain text, in a store with encryption turned on.
 
 use message::id::{BlobId, TenantId};
 

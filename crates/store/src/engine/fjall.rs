@@ -48,13 +48,13 @@ const BLOB_MEMTABLE_OCTETS: u64 = 8 << 20;
 /// The keyspaces whose large values are stored in value files, apart from their keys, each with the size in bytes from which a
 /// value counts as large. This keeps compactions from copying message data and summaries.
 const VALUE_FILE_THRESHOLDS: [(Keyspace, u32); 2] = [(Keyspace::Blob, 1024), (Keyspace::Summary, 256)];
-/// The number of flushed tables that triggers a compaction. fjall merges these tables with all tables of the next level that
-/// lie between their first and last key. That is nearly the whole level, because records of several kinds, tenants and
-/// mailboxes grow side by side. So the next level must be small: it grows to this same number of tables of the target size.
-/// With fjall's defaults, the cost of storing a message rises with the number of stored messages (`examples/growth.rs`).
+/// The number of tables (SSTables) flushed from memory that triggers a compaction. fjall merges these tables with all tables of
+/// the next level that lie between their first and last key. That is nearly the whole level, because records of several kinds,
+/// tenants and mailboxes grow side by side. So the next level must be small: it grows to this same number of tables of the target
+/// size. With fjall's defaults, the cost of storing a message rises with the number of stored messages (`examples/growth.rs`).
 const COMPACTION_TRIGGER_TABLES: u8 = 8;
-/// The target size of fjall's tables, in bytes. fjall merges a table of a lower level only if that table is at most 50 times
-/// this size, and reclaiming space leaves tables of 64 MB.
+/// The target size of fjall's table files (SSTables), in bytes. It must not be much smaller: fjall merges a table of a lower
+/// level only if that table is at most 50 times this size, and a compaction that reclaims space leaves tables of 64 MB.
 const TABLE_OCTETS: u64 = 2 << 20;
 /// The fraction of garbage at which fjall would copy the live values out of a value file. A fraction above 1 turns that off;
 /// the module `relocate` does the copying instead.
@@ -93,7 +93,8 @@ enum Worker {
     Paused,
 }
 
-/// A [`Relocation`] for each keyspace that stores large values in value files.
+/// For each keyspace that stores large values in separate value files, the [`Relocation`] that tracks which of these files the
+/// next compaction empties.
 type Relocations = [(Keyspace, Arc<Relocation>); VALUE_FILE_THRESHOLDS.len()];
 
 impl FjallEngine {
@@ -158,7 +159,8 @@ impl FjallEngine {
             }
         }
 
-        // The lock is held during the commit, so that no other batch can succeed with this sequence number or a higher one.
+        // Hold the lock on `failed_batch` during the commit. If this commit fails, no other batch can then succeed with this
+        // sequence number or a higher one.
         let mut failed_batch = self.failed_batch.lock();
         let number = self.database.seqno();
         if let Err(error) = batch.commit() {
@@ -223,7 +225,8 @@ impl Engine for FjallEngine {
         self.trees.snapshot(Some(self.database.snapshot()))
     }
 
-    /// Shortens the sync of the journal that fjall makes before each flush, during which it takes no writes.
+    /// Starts to write the journal's dirty pages to the disk. This shortens the sync of the journal that fjall makes before each
+    /// flush, during which fjall accepts no writes.
     fn start_writeback(&self) {
         // An error is ignored here, because the later sync reports errors of the disk.
         drop(journal::start_writeback(&self.dir));
@@ -251,8 +254,9 @@ impl Engine for FjallEngine {
         reclaim_in_steps(watch, &|space| self.reclaim_step(space, room))
     }
 
-    /// The threshold is a third of all entries. A deleted record may still have its old value beside the tombstone, so even a
-    /// keyspace of only deleted records may be just half tombstones.
+    /// Whether the keyspace has at least `MIN_TOMBSTONES` deletion markers (tombstones), and they are at least a third of its
+    /// entries. That share is low because a deleted record may still have its old value beside the tombstone, so even a keyspace
+    /// of only deleted records may be just half tombstones.
     fn has_many_tombstones(&self, space: Keyspace) -> bool {
         let tree = &self.keyspaces.of(space).tree;
         let tombstones = tree.tombstone_count();
@@ -369,7 +373,8 @@ impl Keyspaces {
         &self.0[space as usize]
     }
 
-    /// How many of the `room` free bytes are left for value files after a compaction has rewritten the keyspace's tables.
+    /// Returns how many of the `room` free bytes remain for rewriting value files (where large values are stored), after the
+    /// space for rewriting the keyspace's tables is subtracted.
     fn room_beside_tables(&self, space: Keyspace, room: u64) -> Result<u64, StoreError> {
         let keyspace = self.of(space);
         let values = keyspace.tree.current_version().blob_files.on_disk_size();

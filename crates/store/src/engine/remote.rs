@@ -29,7 +29,8 @@ pub const MAX_KEY_BYTES: usize = 2600;
 /// An engine whose data is on a database server. Only this process writes to the database, unless the engine has
 /// [shards](crate::shard).
 pub trait RemoteEngine: Engine + Any {
-    /// Gives the engine its link to the store. Called once, before the committer starts.
+    /// Gives the engine the handle through which it reports outages and failures to the store. Called once, before the committer
+    /// thread starts.
     fn attach(&self, store: StoreLink);
 
     /// The cached result of [`Engine::get`]: `None` if the key is not in the cache, and `Some(None)` if it is known not to
@@ -60,14 +61,15 @@ pub trait RemoteEngine: Engine + Any {
         Vec::new()
     }
 
-    /// The shards whose database was restored to a state from before a tenant was moved, while other shards still record the
-    /// move.
+    /// The names of the shards whose database was restored to a state from before a tenant moved between shards, while other
+    /// shards still record that move.
     fn outdated_shards(&self) -> Vec<String> {
         Vec::new()
     }
 }
 
-/// The controls that a [`StoreLink`] needs over the committer's queue. As a trait, they keep engines from depending on commands.
+/// The operations with which a remote engine pauses, resumes or closes the committer's queue, through its [`StoreLink`]. This is
+/// a trait so that engines do not depend on the types of commands.
 pub(crate) trait QueueControl: Send + Sync {
     /// Refuses waiting and new tasks until [`Self::resume`]. Deletions of chunks stay queued, because nobody would retry them.
     fn pause(&self);

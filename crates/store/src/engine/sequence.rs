@@ -1,5 +1,5 @@
-//! The record with the sequence number of the newest command. It is written with every group of commands, and compared with the
-//! [sequence mark](crate::mark) at each start.
+//! The record with the sequence number of the newest command. The record is written with every group of commands. At each start
+//! it is compared with the number in the [file `mark`](crate::mark), to detect lost commands.
 
 use bytes::Bytes;
 use invariant::Invariant;
@@ -13,7 +13,8 @@ use crate::{
 
 /// The key of the record that holds the sequence number.
 pub(crate) const KEY: &[u8] = b"sequence";
-/// The key of a record that a replica writes with each group. A replica syncs its groups later, many at once.
+/// The key of the record with a cluster replica's position in the replicated log. The replica writes this record with each group
+/// of commands, and syncs many groups at once later.
 pub(crate) const APPLIED_KEY: &[u8] = b"applied";
 
 #[derive(Serialize, Deserialize)]

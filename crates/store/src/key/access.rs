@@ -22,7 +22,8 @@ tables! {
     ACCESS_HISTORIES: Table<String, AccessHistory> = (Directory, b'H');
 }
 
-/// Returns the tables that the directory summarises in memory, to decide who may log in and whether a credential is still valid.
+/// Returns the tables of which the server keeps a summary in memory, to decide who may log in and whether a credential is still
+/// valid.
 pub(crate) fn credential_validity_tables() -> [TableId; 7] {
     [
         *ACCESS_EPOCHS,

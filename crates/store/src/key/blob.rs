@@ -12,7 +12,8 @@ tables! {
 
 /// The chunks of blobs. Chunks are not encoded as records, but have a format of their own.
 pub const CHUNKS: Table<(BlobId, u32), ()> = Table::new(Keyspace::Blob, b'c');
-/// Marks of blobs that are being written. The command that accepts a blob of several chunks removes the blob's mark.
+/// Marker records of blobs whose upload is in progress, by which abandoned chunks are found. The command that accepts a blob of
+/// several chunks removes the blob's marker.
 pub const UPLOADS: Table<BlobId, ()> = Table::new(Keyspace::Blob, b'u');
 
 /// Returns the key of a blob's record, which has its reference count.
@@ -27,7 +28,7 @@ pub fn chunk(tenant: TenantId, blob: BlobId, number: u32) -> Key {
     CHUNKS.key(tenant, partition(blob), &[blob.as_bytes(), &number.to_be_bytes()])
 }
 
-/// Returns the key of the mark of a blob that is being written.
+/// Returns the key of the marker record that exists while a blob's upload is in progress.
 #[must_use]
 pub fn upload(tenant: TenantId, blob: BlobId) -> Key {
     UPLOADS.key(tenant, partition(blob), &[blob.as_bytes()])

@@ -19,7 +19,8 @@ tables! {
     UNUSED_OBJECTS: Table<(Timestamp, Id), ObjectName> = (Blob, b'x');
     /// The number and total size of the objects in [`OBJECTS`].
     BUCKET_USAGE: Table<(), BucketUsage> = (Blob, b's');
-    /// The id of a restored store in its bucket: at most one record, in the system tenant and with an empty name.
+    /// The id under which a restored store identifies itself in its S3 bucket, to tell it from the original store. The table has
+    /// at most one record, in the system tenant and with an empty name.
     OWN_CLAIM: Table<String, OwnClaim> = (Directory, b'O');
 }
 

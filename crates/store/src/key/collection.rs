@@ -1,5 +1,5 @@
-//! Keys of collections and their items. A collection is addressed like a mailbox, but has tables of its own, so that no code
-//! that reads mail can find a collection.
+//! Keys of collections (calendars, address books and file folders) and their items. A collection is addressed like a mailbox, but
+//! has tables of its own, so that no code that reads mail can find a collection.
 
 use message::id::{AccountId, MailboxId, TenantId};
 
@@ -47,7 +47,7 @@ tables! {
     CORRESPONDENTS: Table<String, Correspondents> = (Mailbox, b'W');
 }
 
-/// The tables with the contents of a collection.
+/// The tables that hold the items of collections (events, contacts, files), their indexes, and the records of removed items.
 pub(crate) fn item_tables() -> [TableId; 5] {
     [*ITEMS, *ITEM_NAMES, *ITEM_UIDS, *ITEM_CHANGES, *REMOVED_ITEMS]
 }

@@ -8,14 +8,15 @@ use super::{Table, tables};
 use crate::record::credential::{AccessEpoch, Provenance, SessionDetails, SessionPolicy};
 
 tables! {
-    /// The access epoch of each account that was secured after a break-in, by the id of the account.
+    /// The access epoch of each account that was secured after a break-in, by the id of the account. An epoch is a random number
+    /// whose change ends all earlier sessions and links of the account.
     ACCESS_EPOCHS: Table<String, AccessEpoch> = (Directory, b'F');
     /// The details of web sessions, by the id of the session.
     SESSION_DETAILS: Table<String, SessionDetails> = (Directory, b'J');
     /// Each tenant's policy for web sessions, under the name [`ONLY`](super::tenant::ONLY).
     SESSION_POLICIES: Table<String, SessionPolicy> = (Directory, b'L');
-    /// The creators of links, subscriptions and deferred actions, by [`provenance_name`], in the tenant of the account in that
-    /// name.
+    /// For each link, push subscription and deferred action, the credential that has created it. Records are named by
+    /// [`provenance_name`], and belong to the tenant of the account in that name.
     PROVENANCES: Table<String, Provenance> = (Directory, b'U');
 }
 

@@ -29,8 +29,8 @@ tables! {
     ADDRESSES: Table<String, Address> = (Directory, b'@');
     /// Members of mailing lists, by the id of the list, a slash and [`member_number`](message::list::member_number).
     LIST_MEMBERS: Table<String, ListMember> = (Directory, b'M');
-    /// Posts that were held for a moderator, by the id of the message. The sweeper removes the marks of posts that have left the
-    /// spool.
+    /// Marker records of mailing list posts that were held for a moderator, by the id of the message. The background cleanup
+    /// (sweeper) removes the markers of posts that have left the spool.
     HELD_POSTS: Table<String, HeldPostMark> = (Spool, b'P');
     /// The secret for SCRAM salts of unknown accounts.
     DECOY_KEYS: Table<(), DecoyKey> = (Directory, b'k');

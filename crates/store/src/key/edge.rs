@@ -1,4 +1,5 @@
-//! Keys of edge servers. They belong to the whole server, so use [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
+//! Keys of the records of edges, which are rented servers that lend their public IP address to this server. The records belong to
+//! the whole server, so use [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
 
 use super::{Table, tables};
 use crate::record::edge::Edge;

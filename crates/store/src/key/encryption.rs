@@ -1,4 +1,4 @@
-//! The store keys under which the encryption keys for message data, and the marks of encryption, are stored.
+//! The tables for the encryption keys of message data, and for the marker records that say how far the store is encrypted.
 
 use super::{Key, SYSTEM_TENANT, Table, tables, tenant::ONLY};
 use crate::record::encryption::{EncryptionMark, WrappedKey};
@@ -7,20 +7,22 @@ use crate::record::encryption::{EncryptionMark, WrappedKey};
 pub const MASTER: &str = "master";
 /// The name of the record with the root key, wrapped by the recovery key.
 pub const RECOVERY: &str = "recovery";
-/// The name of the mark of a store that encrypts ("seals") its records as well as its message data.
+/// The name of the marker record that says that the store encrypts ("seals") its records as well as its message data.
 pub const SEALED: &str = "sealed";
-/// The name of the mark that all data written before the [`SEALED`] mark has been encrypted.
+/// The name of the marker record that says that encryption is complete: all data from before the marker [`SEALED`] has been
+/// encrypted too.
 pub const COMPLETE: &str = "complete";
 
 tables! {
-    /// The stages of encryption, in [`SYSTEM_TENANT`]: first the [`mark`] is written, then [`SEALED`], then [`COMPLETE`].
+    /// Marker records for the stages of encryption, in [`SYSTEM_TENANT`]. They are written in this order: [`mark`] (message data
+    /// is encrypted), [`SEALED`] (records are encrypted too), and [`COMPLETE`] (all older data is encrypted).
     ENCRYPTION_MARKS: Table<String, EncryptionMark> = (Directory, b'X');
     /// Wrapped encryption keys: each tenant's key under [`ONLY`], and the root key in [`SYSTEM_TENANT`] under [`MASTER`] and
     /// [`RECOVERY`].
     WRAPPED_KEYS: Table<String, WrappedKey> = (Directory, b'x');
 }
 
-/// Returns the key of the mark that the store encrypts message data.
+/// Returns the key of the marker record whose presence means that the store encrypts message data.
 #[must_use]
 pub fn mark() -> Key {
     ENCRYPTION_MARKS.named(SYSTEM_TENANT, ONLY)

@@ -9,11 +9,11 @@ use crate::record::{
 };
 
 tables! {
-    /// Deleted messages, by [`name`].
+    /// Deleted messages that are kept for undelete. [`name`] builds the name of each record.
     EXPUNGED: Table<String, ExpungedMessage> = (Summary, b'X');
-    /// Deleted mailboxes whose messages are to be kept, by their id.
+    /// Deleted mailboxes whose messages are to be kept for undelete, by the id of the mailbox.
     KEPT_MAILBOXES: Table<String, KeptMailbox> = (Summary, b'Y');
-    /// The server-wide mark that deleted messages are kept for undelete.
+    /// A server-wide marker record. While it exists, deleted messages are kept for undelete.
     KEEPS_EXPUNGED: Table<String, KeepsExpunged> = (Directory, b'u');
 }
 
@@ -28,7 +28,7 @@ pub(crate) fn kept_mailbox(mailbox: &MailboxKey) -> Key {
     KEPT_MAILBOXES.named(mailbox.tenant, &mailbox.mailbox.to_string())
 }
 
-/// Returns the key of the mark that deleted messages are kept for undelete.
+/// Returns the key of the marker record whose presence means that deleted messages are kept for undelete.
 #[must_use]
 pub fn keeps_expunged() -> Key {
     KEEPS_EXPUNGED.named(SYSTEM_TENANT, ONLY)

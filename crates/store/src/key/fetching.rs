@@ -1,4 +1,5 @@
-//! Keys of connected accounts. Names begin with the id of the local account, by which the sweeper finds the records.
+//! Keys of connected accounts: users' mailboxes at other providers, from which this server fetches mail. Each record's name
+//! begins with the id of the local account, by which the background cleanup finds the records.
 
 use message::id::{AccountId, Id};
 
@@ -8,7 +9,8 @@ use crate::record::fetching::{ConnectedAccounts, FetchProgress, FetchedMessage, 
 tables! {
     /// The connected accounts of each local account, by the id of the local account.
     CONNECTED_ACCOUNTS: Table<String, ConnectedAccounts> = (Summary, b'F');
-    /// The progress of fetching, by [`source_name`]. The record exists exactly as long as its connected account.
+    /// The progress of fetching mail from each connected account at another provider, by [`source_name`]. The record exists
+    /// exactly as long as its connected account.
     FETCH_PROGRESS: Table<String, FetchProgress> = (Summary, b'J');
     /// Logins that a provider has refused, by [`source_name`]. The record exists from a refused login until a login succeeds.
     REFUSED_LOGINS: Table<String, RefusedLogins> = (Summary, b'f');

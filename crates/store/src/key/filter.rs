@@ -9,7 +9,7 @@ use crate::record::filter::{Training, TrainingEvent};
 tables! {
     /// The counters and settings of each spam model, by the id of its account.
     TRAININGS: Table<String, Training> = (Mailbox, b'F');
-    /// Training events, by account and [`inverted`] message id.
+    /// The spam filter's training examples, one for each labelled message, by account and [`inverted`] message id.
     TRAINING_EVENTS: Table<(AccountId, MessageId), TrainingEvent> = (Mailbox, b'G');
 }
 
@@ -23,7 +23,7 @@ pub struct ModelKey {
 }
 
 impl ModelKey {
-    /// The server-wide model. Its own training events are those that the operator has added.
+    /// The server-wide spam model. The training examples stored under this key are those that the operator has added.
     pub const SERVER: Self = Self {
         tenant: SYSTEM_TENANT,
         account: AccountId::from_bytes([0; 16]),
@@ -33,7 +33,7 @@ impl ModelKey {
         TRAININGS.named(self.tenant, &self.account.to_string())
     }
 
-    /// Returns the prefix of the keys of this model's training events.
+    /// Returns the prefix of the keys of this model's training examples (labelled messages).
     pub(crate) fn events(self) -> Key {
         TRAINING_EVENTS.key(
             self.tenant,

@@ -114,7 +114,7 @@ pub fn blob_tombstone(tenant: TenantId, blob: BlobId) -> Key {
 }
 
 impl MailboxKey {
-    /// Identifies a mailbox or collection of an account.
+    /// Makes the value that identifies a mailbox, or a collection such as a calendar, from its tenant, its owner and its id.
     #[must_use]
     pub const fn new(tenant: TenantId, account: AccountId, mailbox: MailboxId) -> Self {
         Self {
@@ -179,7 +179,7 @@ impl MailboxKey {
         self.key(&ACLS, [&[], &[]])
     }
 
-    /// Returns the key of the mailbox's mark for `\Recent`.
+    /// Returns the key of the record with the highest UID that the mailbox has reported as `\Recent`.
     pub(crate) fn recent(&self) -> Key {
         self.key(&RECENT_MARKS, [&[], &[]])
     }

@@ -1,4 +1,5 @@
-//! Keys of masked addresses. The id of a mask is a hash of its address.
+//! Keys of masked addresses ("masks"): generated addresses that a user gives away in place of the real address. The id of a mask
+//! is a hash of its address.
 
 use super::{Table, tables};
 use crate::record::masks::{Mask, MaskOwner, MaskedMessage, MasksMade};
@@ -11,6 +12,6 @@ tables! {
     MASK_OWNERS: Table<String, MaskOwner> = (Summary, b'l');
     /// How many masks each account has created, by the id of the account.
     MASKS_MADE: Table<String, MasksMade> = (Summary, b'O');
-    /// Messages that came to a mask, by the id of the account, a slash, and a hash of the Message-ID.
+    /// Messages that came to a masked address, by the id of the account, a slash, and a hash of the Message-ID.
     MASKED_MESSAGES: Table<String, MaskedMessage> = (Summary, b'p');
 }

@@ -18,7 +18,8 @@ tables! {
     PROFILES: Table<AccountId, Profile> = (Mailbox, b'p');
     /// Accounts that can be undeleted.
     DELETED_ACCOUNTS: Table<AccountId, DeletedAccount> = (Directory, b'D');
-    /// Each reader's private `\Seen` flags, by the id of the group, a slash, and the id of the reader.
+    /// Each user's private `\Seen` flags in the shared mailboxes of a group, by the id of the group, a slash, and the id of the
+    /// user.
     OWN_SEEN: Table<String, OwnSeen> = (Mailbox, b'o');
     /// Alias domains, by their name.
     ALIAS_DOMAINS: Table<String, AliasDomain> = (Directory, b'A');
@@ -47,7 +48,8 @@ pub fn own_seen(tenant: TenantId, group: AccountId, reader: AccountId) -> Key {
     OWN_SEEN.named(tenant, &format!("{group}/{reader}"))
 }
 
-/// Whether a key belongs to a rule that is cached in memory for sessions, so that a change of the rule must be published.
+/// Whether a key belongs to an alias domain, a list of allowed or denied senders, a global script, or a rule on second factors or
+/// self-service. These records are cached in memory, so their changes must be published on the change feed.
 pub(crate) fn is_policy_key(key: &Key) -> bool {
     ALIAS_DOMAINS.has(key)
         || SENDER_RULES.has(key)

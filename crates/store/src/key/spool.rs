@@ -48,7 +48,8 @@ pub(crate) fn recipients(tenant: TenantId, message: MessageId) -> KeyRange {
         .into_range()
 }
 
-/// An entry of the due index.
+/// An entry of the due index, which lists the spool's scheduled recipients by destination, priority and time of the next delivery
+/// attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct DueKey {
     /// The delivery queue that serves the recipient.
@@ -64,7 +65,7 @@ pub struct DueKey {
 }
 
 impl DueKey {
-    /// Returns the due index entry for a recipient; `None` for a held recipient, which has no entry.
+    /// Returns a recipient's entry in the index of recipients by due time; `None` for a held recipient, which has no entry.
     pub(crate) fn of(
         message: MessageId,
         number: RecipientNumber,
@@ -98,8 +99,8 @@ impl DueKey {
         DUE.key(tenant, Partition::of_message(self.message), &parts)
     }
 
-    /// Returns the prefix of all due index keys with one priority in one queue and partition. In a key, the due time follows
-    /// this prefix.
+    /// Returns the key prefix that all entries of the due index share for one delivery queue, partition and priority. In a key,
+    /// the time of the next delivery attempt follows this prefix.
     pub(crate) fn all(
         tenant: TenantId,
         partition: Partition,

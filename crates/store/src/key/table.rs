@@ -73,7 +73,8 @@ impl TableId {
         self.range(tenant, Partition::OF_TENANT)
     }
 
-    /// Builds a key in this table from the tenant, partition and first id of `key`, which may belong to another table.
+    /// Builds the key of a related record in this table. The new key has the tenant, partition and first id (such as a mailbox
+    /// id) of `key`, which may belong to another table.
     pub(crate) fn sibling(self, key: &Key) -> Key {
         let mut bytes = key.bytes.clone();
         bytes.truncate(PREFIX_OCTETS + ID_LENGTH);

@@ -14,11 +14,11 @@ use crate::record::{
 };
 
 tables! {
-    /// The history of messages.
+    /// The delivery history of messages, with one record for each event ("step"), such as the acceptance or a delivery attempt.
     STEPS: Table<TrailKey, TrailStep> = (Trail, b'h');
-    /// Records that expire: the senders and messages that Sieve's `vacation` and `duplicate` remember, by the account, a slash
-    /// and a digest; the messages that `queue import` has imported; suspect accounts; and in [`SYSTEM_TENANT`], the digests of
-    /// the routes in use.
+    /// Records that only have an expiry time. They serve four purposes: the senders and messages that Sieve's `vacation` and
+    /// `duplicate` remember (named by the account, a slash and a digest); the messages that `queue import` has imported; accounts
+    /// under suspicion; and, in [`SYSTEM_TENANT`], the digests of the delivery routes in use.
     TRACKED: Table<String, Tracked> = (Trail, b'd');
     /// How far the histories of messages were exported as OTLP traces: in [`SYSTEM_TENANT`], under
     /// [`ONLY`](super::tenant::ONLY).
@@ -29,15 +29,15 @@ tables! {
     TENANT_AUDIT: Table<String, AuditReference> = (Trail, b'v');
 }
 
-/// Identifies a step in the history of a message.
+/// Identifies one entry ("step") in the delivery history of a message, such as its acceptance or a delivery attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TrailKey {
     /// The message whose history has the step.
     pub message: MessageId,
     /// The recipient; `None` for a step of the message as a whole.
     pub recipient: Option<RecipientNumber>,
-    /// The number of the step: from 1 for each recipient's attempts, and 0 for the message's acceptance or a recipient's filter
-    /// note.
+    /// The number of the entry in the delivery history. Each recipient's delivery attempts count from 1. Number 0 is the
+    /// message's acceptance or, for a recipient, the description of what its filters did.
     pub step: u32,
 }
 
@@ -116,7 +116,8 @@ impl KeyPart for AuditKey {
     }
 }
 
-/// Returns the key of the audit log's entry with this receipt.
+/// Returns the key of the audit log entry with this id. The id is called a receipt, because the administrator gets it for the
+/// operation.
 #[must_use]
 pub fn audit(receipt: ReceiptId) -> Key {
     let octets = receipt.to_bytes().map(|octet| !octet);
@@ -125,8 +126,8 @@ pub fn audit(receipt: ReceiptId) -> Key {
 
 /// Returns the first key that an audit entry from before `time` can have.
 pub(crate) fn audit_before(time: Timestamp) -> Key {
-    // Keys sort newest first, so the lowest id of `time` gives the last key of an entry that is not older. The next key follows
-    // it.
+    // Audit keys sort newest first. So the lowest possible id at `time` gives the last key of all entries from `time` or later,
+    // and older entries begin directly after that key.
     let mut key = audit(ReceiptId::new(Id::compose(time, NodeId::new(0), 0)));
     key.bytes.push(0);
     key

@@ -8,8 +8,8 @@ tables! {
     ENFORCEMENTS: Table<String, Enforcement> = (Spool, b'F');
     /// Summaries of received TLS reports, by day and domain.
     TLS_REPORTS: Table<String, TlsDay> = (Spool, b'T');
-    /// The DNS records that the server maintains, by domain. The name `.` stands for the server's own host names. All are in the
-    /// system tenant, because only the operator has DNS records published.
+    /// The DNS records that the server maintains at a DNS provider, by domain. The name `.` stands for the server's own host
+    /// names. All entries are in the system tenant, because only the operator can have DNS records published.
     PUBLICATIONS: Table<String, Publication> = (Spool, b'U');
     /// The history of the server's host names: one record with an empty name, in the system tenant.
     HOST_NAMES: Table<String, HostNameHistory> = (Spool, b'W');

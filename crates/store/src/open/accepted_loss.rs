@@ -1,8 +1,8 @@
 //! The record of the last `check store --accept-truncation` on a remote database.
 //!
-//! That command runs on one node, but the sequence mark in every node's data directory still counts the lost commands. So the
-//! database records the acceptance, and each data directory keeps a copy of the last acceptance that it has applied. An
-//! acceptance lowers a mark only once, so a later loss is noticed again.
+//! That command runs on one node, but the file `mark` (the newest durable sequence number) in every node's data directory still
+//! counts the lost commands. So the database records the acceptance, and each data directory keeps a copy of the last acceptance
+//! that it has applied. An acceptance lowers a mark only once, so a later loss is noticed again.
 
 use std::{
     fs, io,
@@ -65,15 +65,16 @@ impl AcceptedLoss {
             read => read?,
         };
 
-        // Like the sequence mark, this file holds no mail, so damage to it must not keep the server down.
+        // Damage to the file with the last accepted data loss must not keep the server down, because that file holds no mail.
         Ok(record::decode(&bytes).unwrap_or_else(|error| {
             tracing::warn!(path = %path.display(), %error, "ignoring a damaged file; a loss of data could go unnoticed at this start");
             Self::default()
         }))
     }
 
-    /// Accepts a loss: advances the IMAP UIDs, and only then writes the record that lets the other nodes start. `followed` is
-    /// the last acceptance recorded in this node's data directory.
+    /// Records in the database that the administrator accepts a loss of data. The IMAP UIDs are advanced first, and only then is
+    /// the record written that lets the other nodes start. `followed` is the last acceptance that this node's data directory has
+    /// applied.
     pub(super) fn accept(engine: &dyn Engine, followed: Self, sequence: u64) -> Result<Self, StoreError> {
         let recorded = Self::read_from_database(engine)?;
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
@@ -83,8 +84,8 @@ impl AcceptedLoss {
             advances: recorded.advances.max(followed.advances) + 1,
         };
 
-        // Restoring the database may have undone earlier advances, whose UIDs clients have seen, so those advances are
-        // repeated.
+        // Each accepted loss advances the IMAP UIDs. Restoring the database may have undone earlier advances, although clients
+        // have seen the advanced UIDs, so those advances are repeated.
         for _ in recorded.advances..accepted.advances {
             advance_counters(engine, Duration::ZERO)?;
         }
@@ -94,15 +95,17 @@ impl AcceptedLoss {
         Ok(accepted)
     }
 
-    /// Whether the sequence mark at this path was last written before the acceptance. A node that has committed since then did
-    /// so in another copy of the database, and nobody has accepted the loss of that mail.
+    /// Whether this acceptance of a data loss applies to a node: true if the node's sequence number file at the path `mark` was
+    /// last written before the acceptance. A node that has committed since then did so in another copy of the database, and
+    /// nobody has accepted the loss of that mail.
     pub(super) fn covers(self, mark: &Path) -> io::Result<bool> {
         let accepted_at = UNIX_EPOCH + Duration::from_millis(self.at);
         Ok(fs::metadata(mark)?.modified()? <= accepted_at + CLOCK_SKEW)
     }
 
-    /// Applies this acceptance to a data directory, which then forgets the lost commands. The copy of the acceptance is written
-    /// last, so that a start after a kill repeats these steps.
+    /// Applies this acceptance of a data loss to a node's data directory: lowers the saved sequence number, and deletes the
+    /// search indexes and the saved sequence numbers of shards. The acceptance itself is saved last, so that a start after a kill
+    /// repeats these steps.
     pub(super) fn follow(self, dir: &Path, mark: &mut Mark) -> io::Result<()> {
         // The search indexes contain the words of lost mail, and lack mail whose deletion was lost. They are rebuilt when
         // needed.

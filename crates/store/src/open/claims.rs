@@ -23,15 +23,15 @@ use crate::{
     view::View,
 };
 
-/// Deletes orphaned claims and restores missing ones. No node may be running meanwhile. After a kill, the repair can be
-/// repeated.
+/// Repairs the records that reserve tenant names and domain names ("claims"): deletes claims without an owner, and restores
+/// missing ones. No node may be running meanwhile. After a kill, the repair can be repeated.
 pub(super) fn repair(engine: &impl RemoteEngine) -> Result<(), StoreError> {
     let view = View::from(engine.snapshot());
     let holders = holders_of_names(&view)?;
     let mut writes = Vec::new();
 
-    // If a shard is outdated, a tenant may only seem to be gone. Its claims then stay, so that its mail waits instead of
-    // bouncing.
+    // If a shard was restored to a state from before a tenant moved, that tenant may only seem to be gone. The reservations of
+    // its names then stay, so that its mail waits instead of bouncing.
     let has_all_tenants = engine.outdated_shards().is_empty();
     for claims in [
         TENANT_NAMES.of_tenant(SYSTEM_TENANT),
@@ -68,7 +68,8 @@ pub(super) fn repair(engine: &impl RemoteEngine) -> Result<(), StoreError> {
     engine.write(Group::new(writes, true))
 }
 
-/// Maps the key of each name's claim to the tenants whose own records use that name.
+/// For each tenant name and domain name, lists the tenants whose own records use that name. The map's key is the key of the
+/// record that should reserve the name.
 fn holders_of_names(view: &View) -> Result<BTreeMap<Key, Vec<TenantId>>, StoreError> {
     let mut holders = BTreeMap::<Key, Vec<TenantId>>::new();
     for (tenant, record) in tenants(view)? {

@@ -1,5 +1,5 @@
-//! Opens a store whose records are in a remote engine. The data directory holds no mail, and may be new. In a data directory
-//! that was used before, the sequence mark shows whether the database has lost commands.
+//! Opens a store whose records are in a remote engine. The data directory holds no mail, and may be new. In a data directory that
+//! was used before, the saved sequence number (the file `mark`) shows whether the database has lost commands.
 
 use std::{fs, io, path::Path, time::Instant};
 
@@ -82,7 +82,8 @@ pub(crate) fn open<E: RemoteEngine>(
 
     let new_fingerprint = check_fingerprint(dir, &engine, options)?;
 
-    // If a loss was accepted on another node since this node last ran, lower this node's sequence mark too.
+    // If an administrator has accepted a loss of data on another node since this node last ran, lower the sequence number saved
+    // in this node's data directory too.
     let followed = AcceptedLoss::read_from_directory(dir).map_err(OpenError::io(dir))?;
     let recorded = AcceptedLoss::read_from_database(&engine).map_err(unavailable)?;
     let is_covered = promised == 0
@@ -97,8 +98,8 @@ pub(crate) fn open<E: RemoteEngine>(
         promised = recorded.sequence;
     }
 
-    // While a shard is down, `sequence` lacks that shard's commands, so it cannot be compared with the total mark. Each shard
-    // is compared with its own mark before it is used.
+    // While a shard is down, `sequence` lacks that shard's commands, so it cannot be compared with the saved total of all shards.
+    // Instead, each shard is compared with its own saved sequence number before it is used.
     if View::from(engine.snapshot()).skip_unavailable().is_partial() {
         if options.accept_truncation {
             return Err(refusal(
@@ -120,7 +121,8 @@ pub(crate) fn open<E: RemoteEngine>(
         return Err(refusal(dir, reason));
     }
 
-    // No single shard is behind. Compare the database as a whole with this data directory.
+    // No single shard has lost commands. Now check whether the database as a whole has fewer commands than this data directory
+    // has recorded as durable.
     if loss.is_none() && sequence < promised {
         loss = Some(describe_loss(promised, sequence));
     }
@@ -137,8 +139,8 @@ pub(crate) fn open<E: RemoteEngine>(
         return Err(refusal(dir, reason));
     }
 
-    // The acceptance is recorded even if no loss is known, because a new data directory cannot tell that the database was
-    // restored to an earlier time.
+    // The administrator's acceptance of a data loss is recorded even if no loss is known, because a new data directory cannot
+    // tell that the database was restored to an earlier time.
     if options.accept_truncation {
         let has_shards = !engine.shard_sequences().is_empty();
         if has_shards {
@@ -176,8 +178,9 @@ pub(crate) fn open<E: RemoteEngine>(
     })
 }
 
-/// Describes each shard that is behind its own sequence mark, with the setting that names its database. The total mark over all
-/// shards cannot tell which shard is behind.
+/// Describes each shard that has lost commands, with the setting that names its database. A shard has lost commands if its
+/// sequence number is lower than the number that this node has saved for it. The saved total of all shards could not tell which
+/// shard is affected.
 fn loss_in_shards(dir: &Path, engine: &impl RemoteEngine) -> Result<Option<String>, OpenError> {
     let mut losses = Vec::new();
     for (name, sequence) in engine.shard_sequences() {

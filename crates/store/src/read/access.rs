@@ -19,8 +19,8 @@ pub fn keys(view: &View) -> Result<Vec<Key>, StoreError> {
     of_accounts.chain(CREDENTIALS.keys(view)?).collect()
 }
 
-/// Lists the keys of a tenant's access epochs, passkeys, session details, session policy, login names, and restrictions of
-/// accounts and credentials.
+/// Lists the keys of a tenant's records that decide whether a credential is still valid: access epochs (which change when an
+/// account is secured), passkeys, session details, the session policy, login names, and restrictions of accounts and credentials.
 pub fn validity_keys(view: &View, tenant: TenantId) -> Result<Vec<Key>, StoreError> {
     let ranges = credential_validity_tables().map(|table| table.of_tenant(tenant));
     ranges.into_iter().flat_map(|range| view.keys(range)).collect()

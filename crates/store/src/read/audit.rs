@@ -1,7 +1,8 @@
 //! Reads of the audit log. A view that is restricted to a tenant has only the entries of that tenant.
 //!
-//! Entries are sorted by their receipts, and each new receipt is higher than the previous receipt. A receipt begins with the
-//! time at which it was made, unless an earlier receipt has a later time: then it begins with the millisecond after that time.
+//! Entries are sorted by their ids, which are called receipts, and each new receipt is higher than the previous receipt. A
+//! receipt begins with the time at which it was made, unless an earlier receipt has a later time: then it begins with the
+//! millisecond after that time.
 
 use std::ops::Range;
 
@@ -21,7 +22,7 @@ use crate::{
 /// How many keys one read fetches in the search for the oldest audit entries.
 const MAX_KEYS_PER_READ: usize = 256;
 
-/// Reads the audit entry with this receipt. Returns `None` if the view's tenant may not see the entry.
+/// Reads the audit log entry with this id (its "receipt"). Returns `None` if the view's tenant may not see the entry.
 pub fn entry(view: &View, receipt: ReceiptId) -> Result<Option<AuditEntry>, ReadError> {
     if let Some(tenant) = view.tenant()
         && !view.has(&TENANT_AUDIT.named(tenant, &AuditKey(receipt).name()))?
@@ -59,19 +60,20 @@ pub fn newest(
     })
 }
 
-/// Lists at most `limit` receipts that begin with a time before `time`, the newest first.
+/// Lists the ids of at most `limit` audit log entries from before `time`, the newest first. The time that is compared is the
+/// timestamp inside each id.
 pub fn before(view: &View, time: Timestamp, limit: usize) -> Result<Vec<ReceiptId>, StoreError> {
     let old = AUDIT.ids(view, audit_range().starting(audit_before(time).bytes), limit)?;
     Ok(old.into_iter().map(|AuditKey(id)| id).collect())
 }
 
-/// The highest receipt in the audit log of all tenants.
+/// Returns the id of the newest entry in the audit log of all tenants.
 pub fn newest_receipt(view: &View) -> Result<Option<ReceiptId>, StoreError> {
     Ok(AUDIT.ids(view, audit_range(), 1)?.pop().map(|AuditKey(id)| id))
 }
 
-/// Lists at most `limit` audit entries from before `time` that [`before`] misses, because their receipts begin with a time after
-/// `now`: the clock was ahead for them, or for an earlier entry. The oldest entry comes first.
+/// Lists at most `limit` audit entries from before `time` that [`before`] misses, because the timestamp inside their id is later
+/// than `now`. That happens if the clock was ahead when they, or an earlier entry, were written. The oldest entry comes first.
 ///
 /// No entry is really older than the entries before it. So the first entry that is too young to expire protects all later
 /// entries, however those are dated. An entry that is dated in the future counts as old as soon as a later entry is old.
@@ -99,7 +101,8 @@ pub fn misdated_before(
         match undamaged::<AuditEntry>(view, &audit_key(receipt))? {
             Some(entry) if entry.at < time => old_count = examined.len(),
             Some(entry) if entry.at <= now => break,
-            // The entry is damaged or dated in the future, so a later entry decides whether it is old.
+            // This audit entry is damaged or dated in the future, so its age is unknown. It counts as expired only if a later
+            // entry turns out to be expired.
             _ => {}
         }
     }
@@ -108,13 +111,13 @@ pub fn misdated_before(
     Ok(examined)
 }
 
-/// Reads receipts in ascending order. Keys can only be read newest first, so a span of time is halved until it has few enough
-/// receipts for one read.
+/// Reads the ids of audit log entries, the oldest first. The keys can only be read newest first, so a span of time is halved
+/// until it has few enough entries for one read.
 struct OldestFirstAuditIds<'v> {
     view: &'v View,
     /// The spans of milliseconds that are still to be read, the oldest last.
     spans: Vec<Range<u64>>,
-    /// The receipts of the last read span that were not returned yet, the oldest last.
+    /// The audit entry ids from the last read span of time that were not returned yet, the oldest last.
     receipts: Vec<ReceiptId>,
 }
 

@@ -26,8 +26,8 @@ pub struct Beginning {
     pub first: LocatedChunk,
 }
 
-/// Looks up the beginnings of the messages with these UIDs, in order. The result ends at the size limit, or before a message
-/// that cannot be read; reading that message alone gives the error.
+/// Looks up the added header fields and the first chunk of the messages with these UIDs, in order. The result ends at a limit on
+/// the chunks' total size, or before a message that cannot be read; reading that message alone gives the error.
 pub fn beginnings(view: &View, key: MailboxKey, uids: &[Uid]) -> Vec<Beginning> {
     view.preload(uids.iter().map(|uid| key.message(*uid)));
 

@@ -24,7 +24,8 @@ use crate::{
 /// How many keys one call of the search for movable chunks examines at most.
 const MAX_EXAMINED_KEYS: usize = 1024;
 
-/// How often one preload may skip past another table or partition. Each skip costs a round trip.
+/// How often the search for chunks to move to the bucket may jump past another table or partition while it preloads records. Each
+/// jump costs a round trip to the database.
 const MAX_SKIPS_PER_PRELOAD: usize = 32;
 
 /// Reads the number and total size of the bucket objects that are in use.
@@ -103,7 +104,8 @@ pub fn fingerprint(view: &View) -> Result<Option<Id>, ReadError> {
 #[derive(Debug)]
 pub struct MovableSearch {
     before: Timestamp,
-    /// Old blobs that the spool still needs, and whose id differs from their message's id.
+    /// The old blobs that must not move to the bucket because a message in the spool still needs them. Only blobs whose id
+    /// differs from their message's id are listed.
     spooled: BTreeSet<BlobId>,
     position: Option<Vec<u8>>,
 }
@@ -121,7 +123,8 @@ impl MovableSearch {
             }
         }
 
-        // Nothing moves while a sealed store is still being encrypted, because chunks must not reach the bucket unencrypted.
+        // No data moves to the bucket while the store is still encrypting its existing data, because chunks must not reach the
+        // bucket unencrypted.
         let may_move = !view.is_sealed()? || view.is_all_encrypted()?;
         Ok(Self {
             before,
@@ -141,7 +144,8 @@ impl MovableSearch {
         self.preload_among(view, limit, &|_| true);
     }
 
-    /// Like [`Self::preload`], for a search that continues with [`Self::next_among`].
+    /// Lets a remote engine fetch at once the records that [`Self::next_among`] needs for its next `limit` keys, in the
+    /// partitions that `is_wanted` selects.
     pub fn preload_among(&self, view: &View, limit: usize, is_wanted: &dyn Fn(BlobId) -> bool) {
         // The keys are read lazily, because only a remote engine asks for them.
         let blobs = std::iter::once_with(|| self.find_upcoming_blobs(view, limit, is_wanted)).flatten();
@@ -173,8 +177,8 @@ impl MovableSearch {
         blobs
     }
 
-    /// Parses the key of a chunk that is old enough and wanted. After `None`, the rest of the key's table in that partition can
-    /// be skipped, because ids sort by time.
+    /// Parses the key of a chunk into its ids; `None` unless the chunk is old enough to move to the bucket and `is_wanted`
+    /// accepts its blob. After `None`, the rest of the key's table in that partition can be skipped, because ids sort by time.
     fn parse_old_chunk(
         &self,
         key: &[u8],
@@ -190,7 +194,8 @@ impl MovableSearch {
         self.next_among(view, upload, &|_| true)
     }
 
-    /// Like [`Self::next`], but only in some partitions. `is_wanted` must give the same answer for all blobs of a partition.
+    /// Finds the next chunks to move to the bucket, like [`Self::next`], but only among the blobs for which `is_wanted` is true.
+    /// `is_wanted` must give the same answer for all blobs of a partition.
     pub fn next_among(
         &mut self,
         view: &View,

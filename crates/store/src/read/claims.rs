@@ -19,8 +19,8 @@ pub fn tenant_names(view: &View) -> Result<Vec<(TenantId, String)>, StoreError> 
     Ok(tenants)
 }
 
-/// Finds the first tenant among `candidates` for which `has` is true. If the candidates could not be listed because a shard is
-/// down, all tenants are tried, so that the outage is an error only if no other shard has the record.
+/// Finds the tenant that owns a record: the first of `candidates` for which `has` returns true. If the candidates could not be
+/// listed because a shard is down, all tenants are tried. The outage is then an error only if no available shard has the record.
 pub(super) fn find_owner(
     view: &View,
     candidates: Result<Vec<TenantId>, StoreError>,

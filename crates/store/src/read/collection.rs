@@ -1,4 +1,4 @@
-//! Reads of collections and their items. These functions check no access rights.
+//! Reads of collections (calendars, address books and file folders) and their items. These functions check no access rights.
 
 use message::{
     id::{AccountId, TenantId},
@@ -97,8 +97,8 @@ fn follow_index_entry(
     item.transpose()
 }
 
-/// Iterates over the records of items that were removed after a MODSEQ, in order. The records are complete only from the
-/// collection's `floor` on.
+/// Iterates over the records of items that were removed after a MODSEQ, in order. Removals up to the MODSEQ in the collection's
+/// field `floor` have expired, and are missing.
 pub fn removed(
     view: &View,
     key: MailboxKey,
@@ -110,8 +110,8 @@ pub fn removed(
     REMOVED_ITEMS.records(view, range).map(|row| Ok(row?.1))
 }
 
-/// Finds a collection of an account with records of items that were removed before `time`, and returns these records for a
-/// sweep.
+/// Finds one collection of an account that has records of items removed before `time`, and returns these expired records so that
+/// the caller can delete them.
 pub fn removed_before(
     view: &View,
     tenant: TenantId,

@@ -1,5 +1,5 @@
-//! Lists the records that an [`IfUnchanged`](crate::command::IfUnchanged) must watch to notice every change of a part of an
-//! account.
+//! Lists the records that a conditional command ([`IfUnchanged`](crate::command::IfUnchanged)) must watch to notice every change
+//! of one kind of account data, such as messages or calendars.
 
 use message::id::{AccountId, TenantId};
 
@@ -31,7 +31,7 @@ pub enum AccountPart {
     Scripts,
     /// Rules and the vacation reply.
     Rules,
-    /// Submissions and snoozes.
+    /// The account's JMAP email submissions and snoozed messages.
     Outbox,
     /// Sender identities, with their display names and signatures.
     Identities,
@@ -40,7 +40,8 @@ pub enum AccountPart {
 }
 
 impl AccountPart {
-    /// Lists the keys of the records that change with this part of the account `owner`, as `user` sees it.
+    /// Lists the keys of the records that change whenever this kind of data changes in the account `owner`, as far as `user` can
+    /// see that data.
     pub fn keys(
         self,
         view: &View,

@@ -10,8 +10,8 @@ use message::id::{AccountId, TenantId};
 use super::{ReadError, directory::decoy_key, outbound::saved_after};
 use crate::{engine::StoreError, key::collection::DEVICES, record::collection::Device, view::View};
 
-/// The cluster format level from which all nodes find a device under its [`hidden_name`]. An older node would treat such a
-/// device as a new device, which is neither blocked nor to be wiped.
+/// The cluster's format level (the newest data format that all its nodes support) from which all nodes find a device under its
+/// [`hidden_name`]. An older node would treat such a device as a new device, which is neither blocked nor to be wiped.
 pub const HIDDEN_NAMES_FORMAT_LEVEL: u32 = 10;
 
 /// Lists the devices of an account, sorted by device id, each with the name of its record.

@@ -79,7 +79,8 @@ impl DirectoryRecord {
 }
 
 /// Calls `each` for every readable tenant, domain, address and account of all tenants; the names of domains come first. Returns
-/// the number of unreadable parts of the directory, which may hide further records. A damaged address counts as such a part.
+/// the number of key ranges that could not be read, and so may hide further records. A damaged address record counts as such a
+/// range.
 pub fn everything(view: &View, mut each: impl FnMut(DirectoryRecord)) -> usize {
     let space = Keyspace::Directory;
     let mut after = Vec::new();
@@ -111,13 +112,13 @@ pub fn everything(view: &View, mut each: impl FnMut(DirectoryRecord)) -> usize {
     lost
 }
 
-/// Lets a remote engine fetch at once the records that the directory reads for these accounts.
+/// Lets a remote engine fetch, in one round trip, the records that the in-memory account directory will read for these accounts.
 pub fn preload_accounts(view: &View, accounts: impl Iterator<Item = (TenantId, AccountId)>) {
     view.preload(accounts.flat_map(|(tenant, id)| related_account_keys(tenant, id)));
 }
 
-/// Lets a remote engine fetch at once the records that the directory reads after these changes. Only the kinds of changes that
-/// can come in large numbers are covered.
+/// Lets a remote engine fetch, in one round trip, the records that the in-memory account directory will read to catch up with
+/// these changes. Only the kinds of changes that can come in large numbers are covered.
 pub fn preload_changed(view: &View, changes: &[Change]) {
     view.preload(changes.iter().flat_map(|change| match change {
         Change::Account(tenant, id) => {
@@ -144,10 +145,12 @@ fn related_account_keys(tenant: TenantId, id: AccountId) -> [Key; 5] {
     ]
 }
 
-/// How many leading bytes of a key the bisection for the end of an unreadable part considers.
+/// When a range of keys is unreadable, a binary search finds where the range ends. This is how many leading bytes of a key that
+/// search considers.
 const BISECTED_KEY_BYTES: usize = 40;
 
-/// Finds by bisection the key after which the directory can be read again, when reading fails behind `after`.
+/// Skips a damaged range of keys: when reading fails after the key `after`, finds by binary search the key after which records
+/// can be read again.
 fn find_end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8> {
     let is_unreadable = |place: &[u8]| view.first_key(KeyRange::all(space).after(Some(place))).is_err();
     let set_bit = |place: &mut [u8; BISECTED_KEY_BYTES], bit: usize| {
@@ -168,7 +171,8 @@ fn find_end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8>
         set_bit(&mut readable, common);
     }
 
-    // Then build, bit by bit, the last position before the readable one at which the next record is still unreadable.
+    // Then find the end of the unreadable range by binary search: build, bit by bit, the highest key before the readable position
+    // at which reading still fails.
     let mut last = [0; BISECTED_KEY_BYTES];
     for bit in 0..BISECTED_KEY_BYTES * 8 {
         let mut further = last;

@@ -1,4 +1,4 @@
-//! Reads of connected accounts.
+//! Reads of connected accounts: users' mailboxes at other providers, from which this server fetches mail.
 
 use message::id::{AccountId, TenantId};
 

@@ -27,12 +27,12 @@ pub fn each_training(view: &View, mut each: impl FnMut(ModelKey, Training)) -> R
     Ok(())
 }
 
-/// Reads the training event of a message in a spam model.
+/// Reads the training example (label and tokens) that a spam model has for a message.
 pub fn event(view: &View, model: ModelKey, message: MessageId) -> Result<Option<TrainingEvent>, StoreError> {
     undamaged(view, &model.event(message))
 }
 
-/// Reads at most `limit` training events of a spam model, the newest message first.
+/// Reads at most `limit` training examples (labelled messages) of a spam model, the newest message first.
 pub fn events(
     view: &View,
     model: ModelKey,
@@ -46,7 +46,7 @@ pub fn events(
     Ok(events.collect())
 }
 
-/// Builds a command that deletes the next training events of a model, including damaged ones; `None` if no events are left.
+/// Builds a command that deletes the next training examples of a spam model, including damaged ones; `None` if none are left.
 pub fn next_forget(view: &View, model: ModelKey) -> Result<Option<Train>, StoreError> {
     let ids = TRAINING_EVENTS.ids(view, model.events().into_range(), MAX_TRAINED)?;
     let messages: Vec<_> = ids.into_iter().map(|(_, message)| inverted(message)).collect();

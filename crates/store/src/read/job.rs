@@ -17,7 +17,8 @@ use crate::{
     view::View,
 };
 
-/// How many tombstones are read to find a tombstone that has records left. More than one is needed only if records are damaged.
+/// The most tombstones (records of deleted mailboxes or blobs) that are read in search of one with data left to remove. More than
+/// one is needed only if records are damaged.
 const MAX_TOMBSTONES_READ: usize = 64;
 
 /// Builds the next command that removes the remains of a tenant's deleted mailboxes, collections and blobs; `None` when nothing

@@ -1,4 +1,4 @@
-//! Reads of submissions and snoozes.
+//! Reads of an account's outbox: its JMAP email submissions and snoozed messages.
 
 use message::id::{AccountId, MessageId, TenantId};
 
@@ -10,7 +10,7 @@ use crate::{
     view::View,
 };
 
-/// The submissions and snoozes of an account.
+/// Reads the outbox of an account, which lists its JMAP email submissions and snoozed messages.
 pub fn outbox(view: &View, tenant: TenantId, account: AccountId) -> Result<Outbox, ReadError> {
     Ok(record(view, &OUTBOXES.named(tenant, &account.to_string()))?.unwrap_or_default())
 }

@@ -47,8 +47,8 @@ pub fn groups_of(
     Ok(found)
 }
 
-/// Reads a reader's private `\Seen` flags in the mailboxes of another account. Returns `None` if the reader uses the shared
-/// flag. A reader has private flags if the group gives them to each reader, or if they were migrated from another server.
+/// Reads a user's private `\Seen` flags in the shared mailboxes of another account, such as a group. Returns `None` if the user
+/// sees the shared flag. A user has private flags if the group is set up that way, or if they were migrated from another server.
 pub fn own_seen(
     view: &View,
     tenant: TenantId,

@@ -20,7 +20,8 @@ use crate::{
     view::View,
 };
 
-/// Reads the pause of a remote domain, even if the pause has ended. The record is kept until a connection succeeds.
+/// Reads the record that pauses deliveries to an unreachable remote domain, even if the pause has ended. The record is kept until
+/// a connection succeeds.
 pub fn pause(view: &View, tenant: TenantId, domain: &DomainName) -> Result<Option<Pause>, StoreError> {
     undamaged(view, &keys::pause(tenant, domain))
 }
@@ -36,7 +37,7 @@ pub fn tenants_with_due(view: &View) -> Result<Vec<TenantId>, StoreError> {
     tenants_with_due_in(view, |_| true)
 }
 
-/// Like [`tenants_with_due`], for the recipients in some partitions.
+/// Lists the tenants that have scheduled recipients, like [`tenants_with_due`], but looks only at some partitions of the spool.
 pub fn tenants_with_due_in(
     view: &View,
     is_wanted: impl Fn(Partition) -> bool,

@@ -14,7 +14,7 @@ use crate::{
 };
 
 impl<I: KeyPart, R: Record> Table<I, R> {
-    /// Decodes a row. A damaged row is reported to the view, and yields `None`.
+    /// Decodes a row. A damaged row is counted and logged, and yields `None`.
     pub(super) fn undamaged(&self, view: &View, (key, value): &Row) -> Option<(TenantId, I, R)> {
         let decoded = self.decode(key, value);
         decoded.inspect_err(|damaged| view.report(damaged)).ok()
@@ -124,7 +124,8 @@ impl TableId {
                 found.push(*prefix);
             }
 
-            // Seek to this table in the same partition if the table is still ahead, or else in the next partition.
+            // The key found belongs to another table. If this table sorts after that one, seek to this table in the same
+            // partition; otherwise seek to it in the next partition.
             let next = if *kind < self.kind {
                 Some(partition.to_vec())
             } else {

@@ -22,7 +22,8 @@ use crate::{
     view::View,
 };
 
-/// Reads the plan of a tenant. For a tenant without a stored plan, the plan is derived from its quota.
+/// Reads the plan of a tenant. The plan has the tenant's limits, features and status. For a tenant without a stored plan, the
+/// plan is derived from its quota.
 pub fn plan(view: &View, tenant: TenantId) -> Result<TenantPlan, ReadError> {
     if let Some(plan) = record(view, &PLANS.named(tenant, ONLY))? {
         return Ok(plan);

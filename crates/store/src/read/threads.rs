@@ -24,7 +24,8 @@ use crate::{
     view::View,
 };
 
-/// A snapshot of an account's thread merges: maps each merged thread to the root thread that it is a part of.
+/// A snapshot of which conversation threads of an account were merged. It maps each merged thread to the root thread that it is a
+/// part of.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MergedThreads(HashMap<ThreadId, ThreadId>);
 
@@ -54,7 +55,8 @@ impl MergedThreads {
         self.0.get(&thread).copied().unwrap_or(thread)
     }
 
-    /// Finds the threads whose root differs between the two snapshots, and returns their roots in both snapshots.
+    /// Compares two snapshots of thread merges. For each thread that belongs to a different root thread in each snapshot, returns
+    /// both roots.
     #[must_use]
     pub fn differences(&self, other: &Self) -> HashSet<ThreadId> {
         let mut roots = HashSet::new();
@@ -105,7 +107,8 @@ pub fn forget_empty_threads(
         mailbox::each_message(view, key, Uid::new(0)..=Uid::new(u32::MAX), |_, message| {
             used.insert(merged.root(message.thread));
         })?;
-        // The threads of expunged messages count as used, because JMAP needs the merges to name the emails that were destroyed.
+        // The threads of expunged messages count as still in use. JMAP needs their merge records to compute the ids of the
+        // deleted emails that it reports to clients.
         for record in mailbox::vanished_after(view, key, ModSeq::new(0)) {
             let (_, vanished) = record?;
             used.extend(

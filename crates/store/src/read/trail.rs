@@ -1,4 +1,4 @@
-//! Reads of the history of messages.
+//! Reads of the delivery history ("trail") of messages. Each entry of a history is called a step.
 
 use std::{collections::BinaryHeap, ops::ControlFlow};
 
@@ -29,8 +29,8 @@ pub fn of_message(
     let found = STEPS.records(view, steps(tenant, message));
     let found = found.map(|row| row.map(|(key, step)| (key, step.restore_ids(message))));
 
-    // The steps are stored by recipient and number. Each step's sort time is raised, if necessary, to the time of the acceptance
-    // or of its recipient's previous attempt.
+    // The history's entries are stored by recipient and attempt number, but are returned by time. The clock may have jumped back,
+    // so no entry is sorted before the message's acceptance, or before its recipient's previous attempt.
     let mut sorted = Vec::new();
     let mut accepted = Timestamp::EPOCH;
     let mut previous = (None, Timestamp::EPOCH);
@@ -45,7 +45,8 @@ pub fn of_message(
         let time = step.at.max(not_before);
         match key.recipient {
             None => accepted = time,
-            // Step 0 of a recipient is the note of its filters, which each attempt replaces.
+            // A recipient's entry number 0 is no delivery attempt: it describes what the recipient's filters did, and a later
+            // attempt overwrites it. So its time must not affect how the attempts are sorted.
             Some(_) if key.step == 0 => {}
             Some(_) => previous = (key.recipient, time),
         }
@@ -74,7 +75,7 @@ pub fn accepted(view: &View, tenant: TenantId, message: MessageId) -> Result<Opt
     Ok(step.map(|step| step.restore_ids(message)))
 }
 
-/// Finds the arrival time of a tenant's first message that came at `time` or later.
+/// Searches the delivery histories for the arrival time of a tenant's first message that came at `time` or later.
 pub fn first_from(view: &View, tenant: TenantId, time: Timestamp) -> Result<Option<Timestamp>, StoreError> {
     let lowest = Id::compose(time, NodeId::new(0), 0).to_bytes();
     let mut first = None;
@@ -113,8 +114,8 @@ pub fn before(
     Ok(found)
 }
 
-/// The most steps that [`newest_first`] reads at once from one partition. The first read takes only one step, because there may
-/// be thousands of tenants.
+/// The most history entries that [`newest_first`] reads at once from one partition. The first read takes only one entry, because
+/// there may be thousands of tenants, each with its own partitions.
 const MAX_STEPS_PER_READ: usize = 256;
 
 /// Calls `each` with the first history step of each message of all tenants, the newest message first. With `older_than`, begins
@@ -126,7 +127,8 @@ pub fn newest_first(
 ) -> Result<(), StoreError> {
     let end = older_than.map_or([u8::MAX; _], MessageId::to_bytes);
 
-    // Merge all partitions, each of which is read backwards in growing batches.
+    // Merge the histories of all partitions with a heap (k-way merge). Each partition is read from its newest entry backwards, in
+    // batches of growing size.
     let mut heap = BinaryHeap::new();
     for prefix in STEPS.prefixes(view, None)? {
         read_backwards(view, &[&prefix[..], &end].concat(), 1, &mut heap)?;
@@ -148,11 +150,13 @@ pub fn newest_first(
     Ok(())
 }
 
-/// A history step in the heap of [`newest_first`]: the step's key without the prefix, by which the heap sorts; the row; and, for
-/// the last step of a full batch, how many steps to read next from the same partition.
+/// An entry of a delivery history while it waits in the merge heap of [`newest_first`]. The fields are: the entry's key without
+/// its prefix, by which the heap sorts; the stored row; and, for the last entry of a full batch, how many entries to read next
+/// from the same partition.
 type QueuedStep = (Option<Vec<u8>>, Row, Option<usize>);
 
-/// Adds to the heap at most `limit` steps that directly precede the key `before` in its partition.
+/// Reads at most `limit` delivery history entries that directly precede the key `before` in its partition, and adds them to the
+/// merge heap.
 fn read_backwards(
     view: &View,
     before: &[u8],

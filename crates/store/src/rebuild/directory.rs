@@ -76,8 +76,8 @@ impl Rebuild<'_> {
         id: AccountId,
         address: Option<EmailAddress>,
     ) -> Result<(), StoreError> {
-        // An account that still has the record of its address was not deleted, so a record as a deleted account does not count
-        // then.
+        // Do nothing if the account exists. A soft-deleted account counts as existing only if no address record points to it; if
+        // one does, the account was not really deleted, and is recreated.
         if self.has(&directory::account(tenant, id))?
             || (address.is_none() && self.has_account(tenant, id)?)
         {
@@ -226,7 +226,8 @@ impl Rebuild<'_> {
     ) -> Result<(), StoreError> {
         let other: Option<Address> = self.get(&directory::address(tenant, &row.address.lookup_key()))?;
         if other.is_some_and(|other| matches!(other.owner, AddressOwner::Account(_))) {
-            // Two accounts have this address: one of them was deleted or renamed, and that change is lost.
+            // Another account already has this address, because the deletion or rename of one of the two accounts was lost. Give
+            // this account a made-up address.
             let address = self.recovered_address(tenant, id)?;
             (self.lost)(format!(
                 "which of two accounts has the address {}: the other one has {address} now",

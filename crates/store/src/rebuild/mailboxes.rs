@@ -80,11 +80,13 @@ impl Rebuild<'_> {
         self.remove_records_without_owner(&KEYWORDS, &MAILBOXES)?;
         self.remove_records_without_owner(&ACLS, &MAILBOXES)?;
         self.remove_records_without_owner(&MAILBOX_METADATA, &MAILBOXES)?;
-        // A mailbox without counters may reuse UIDs under a new UIDVALIDITY, so its mark of recent messages no longer applies.
+        // A mailbox whose counters are lost may reuse UIDs under a new UIDVALIDITY. So delete its record of the highest UID that
+        // was reported as `\Recent`.
         self.remove_records_without_owner(&RECENT_MARKS, &STATES)
     }
 
-    /// The account in the partition of `key`, if that partition has exactly one account.
+    /// Guesses the owner of a record from the partition in its key: returns the account in that partition, if the partition has
+    /// exactly one account.
     pub(super) fn find_only_account_in_partition(&self, key: &Key) -> Result<Option<AccountId>, StoreError> {
         let accounts = ACCOUNT_STATES.sibling(key).bytes;
         let accounts = KeyRange::prefix(

@@ -77,7 +77,8 @@ impl Rebuild<'_> {
             })
         };
         for ((_, recipient), mut pending) in recipients {
-            // The recipient waits for a scheduled submission that is lost, so nothing would ever release it. Make it due.
+            // The recipient belongs to a message that was scheduled for later sending, but the record of that schedule is lost.
+            // Nothing would ever start the delivery, so make the recipient due.
             if pending.awaits_release() && !row.login.is_some_and(has_submission) {
                 pending.state = RecipientState::Due(row.first_due());
                 self.put(&spool::recipient(tenant, id, recipient), &pending)?;

@@ -74,7 +74,7 @@ pub struct StoredCredential {
     /// The credential's role. The session of an account stores `Owner` here, and gets the account's current role when it is
     /// used.
     pub grant: Grant,
-    /// Who created the credential. The credential is valid only while its maker has the role in `grant`, or a wider role.
+    /// Who created the credential. The credential is valid only while its creator has the role in `grant`, or a wider role.
     pub maker: Maker,
     /// When the credential was created.
     pub created: Timestamp,
@@ -122,16 +122,17 @@ pub enum CredentialKind {
     },
     /// The cookie of a browser.
     Session {
-        /// A digest of the hash of the account's password at the login.
+        /// A digest of the account's password hash at the time of the login, by which a later change of the password is noticed.
         password: Option<[u8; 32]>,
         /// The IP address from which the user logged in.
         peer: IpAddr,
         /// The `User-Agent` of the browser.
         client: String,
     },
-    /// A link that is exchanged for a session, once.
+    /// A login link that can be exchanged for a session once.
     Link,
-    /// A user of the OpenID provider, as of the user's last login. This record is the maker of that user's sessions and tokens.
+    /// A user of the OpenID provider, as of the user's last login. That user's sessions and tokens name this record as their
+    /// creator, and depend on its role.
     ProviderUser,
 }
 
@@ -213,7 +214,7 @@ pub struct AccountAccess {
     pub what: String,
     /// The IP address of the client, for a login.
     pub peer: Option<IpAddr>,
-    /// When the first of these uses happened.
+    /// When the first of the accesses that this entry combines happened.
     pub first: Timestamp,
     /// When the last recorded use happened.
     pub last: Timestamp,

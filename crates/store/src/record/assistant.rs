@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Record, records};
 
-/// The cluster format level from which all nodes know the records of this module, and
-/// [`SelfService::Assistants`](super::organisation::SelfService::Assistants).
+/// The cluster's format level (the newest data format that all its nodes support) from which all nodes know the records of this
+/// module, and [`SelfService::Assistants`](super::organisation::SelfService::Assistants).
 pub const ASSISTANT_FORMAT_LEVEL: u32 = 14;
 
 /// The most log entries for one assistant in one day. Further reads are refused, so that no assistant can push an entry out of
@@ -28,7 +28,7 @@ pub struct AssistantReads {
     pub assistant: String,
     /// The log entries, the oldest first. An item that is read again on the same day gets no second entry.
     pub reads: Vec<AssistantRead>,
-    /// When the sweeper removes this record.
+    /// When the background cleanup (sweeper) removes this record.
     pub expires: Timestamp,
 }
 

@@ -13,7 +13,7 @@ pub const MAX_AUDIT_DETAIL_OCTETS: usize = 64 << 10;
 /// An operation of an administrator. The entry is written before the operation, and again when the operation has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditEntry {
-    /// The id of the entry, which the administrator gets as a receipt.
+    /// The id of the audit entry. The administrator is shown this id as the "receipt" for the operation.
     pub id: ReceiptId,
     /// When the operation was requested.
     pub at: Timestamp,
@@ -37,7 +37,8 @@ pub struct AuditEntry {
     pub detail: String,
 }
 
-/// A reference to an audit entry, which makes that entry visible to a tenant.
+/// A record in a tenant's own part of the store that points to an entry of the server-wide audit log, and so makes that entry
+/// visible to the tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditReference {
     /// The id of the audit entry.

@@ -108,7 +108,8 @@ impl Network {
         (self.bits.to_be_bytes(), self.prefix)
     }
 
-    /// The reverse of [`parts`](Self::parts). Returns `None` if the prefix is too long, or if host bits are set.
+    /// Makes a network from its first address and prefix length, as [`parts`](Self::parts) returns them. Returns `None` if the
+    /// prefix is too long, or if host bits are set.
     pub(crate) fn from_parts(octets: [u8; 16], prefix: u8) -> Option<Self> {
         if prefix > 128 {
             return None;
@@ -173,7 +174,8 @@ impl FromStr for Network {
             return Ok(Self::one(address));
         };
 
-        // The prefix length after an IPv4-mapped address counts IPv6 bits.
+        // In a text such as `::ffff:192.0.2.0/120`, the prefix length counts the bits of the whole IPv6 address, although the
+        // network is IPv4.
         let network = match address {
             IpAddr::V4(_) => Self::of(address, prefix),
             IpAddr::V6(v6) => Self::masked(v6.to_bits(), prefix),

@@ -20,8 +20,8 @@ records! {
     OwnClaim: "claim of a restored store",
 }
 
-/// The id by which a restored store identifies itself in its bucket, because its [fingerprint](crate::read::bucket::fingerprint)
-/// equals that of the original store.
+/// The id under which a restored store identifies itself in its S3 bucket. Other stores use their
+/// [fingerprint](crate::read::bucket::fingerprint) for that, but a restored store has the same fingerprint as its original.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnClaim(pub Id);
 
@@ -60,7 +60,8 @@ pub struct StoredObject {
     pub octets: u64,
     /// The BLAKE3 hash of the object.
     pub checksum: [u8; 32],
-    /// A copy of the blob's record without its reference count, because salvage cannot compute the record from the data.
+    /// A copy of the blob's record, without its reference count. The salvage of a damaged store needs this copy, because it
+    /// cannot compute size and checksum from data that is in the bucket.
     pub blob: BlobRow,
 }
 

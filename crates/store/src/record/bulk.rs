@@ -23,7 +23,8 @@ pub enum BulkRemoval {
     Expunge,
     /// The messages move to this mailbox, to which the user had these rights.
     MoveTo(MailboxKey, Rights),
-    /// The messages are copies of the messages with these UIDs in this mailbox, in the same order. A copy is deleted unless its
-    /// original is gone: the user may have seen the copy, and deleted the original for that reason.
+    /// Undoes a copy. The step's messages are copies, and their originals have these UIDs in this mailbox, in the same order. A
+    /// copy is deleted only if its original still exists: the user may have seen the copy, and deleted the original for that
+    /// reason.
     UndoCopyOf(MailboxKey, Vec<Uid>),
 }

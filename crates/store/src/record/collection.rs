@@ -1,4 +1,5 @@
-//! Collections of events, tasks, contacts, notes and files, with their items; locks, devices and rooms.
+//! Collections, which are calendars, task lists, address books, sets of notes and file folders, and the items in them. Also
+//! WebDAV locks, ActiveSync devices and bookable rooms.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +21,7 @@ use super::{
     mailbox::{ModSeq, Uid},
 };
 
-/// How many collections an account may have: one command must be able to delete them all.
+/// How many collections (calendars, address books and the like) an account may have: one command must be able to delete them all.
 pub const MAX_COLLECTIONS: usize = 200;
 /// How many items a collection may have.
 pub const MAX_ITEMS: usize = 1_000_000;
@@ -108,11 +109,11 @@ pub enum AccessLevel {
     Read,
     /// The account may add, change and remove items.
     Write,
-    /// Share, publish and delete the collection. This level cannot be granted to others.
+    /// The account owns the collection, and may also share, publish and delete it. This level cannot be granted to others.
     Owner,
 }
 
-/// The collections of an account.
+/// The ids of the collections (calendars, address books and file folders) that an account owns or has access to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectionList {
     /// The collections that the account owns.
@@ -150,7 +151,7 @@ pub struct Share {
     pub properties: Properties,
 }
 
-/// The counters of a collection.
+/// The counters of a collection (such as a calendar), which change with its items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectionState {
     /// The account that owns the collection.
@@ -247,8 +248,8 @@ pub struct Item {
     pub uid: Option<String>,
     /// The facts about an iCalendar object that queries need, so that they need not parse it.
     pub outline: Option<ItemOutline>,
-    /// The earliest end, in Unix seconds, that the item's outline has ever had. A client that syncs with a date filter may lack
-    /// the item if this time is before the filter's start.
+    /// The earliest end time, in Unix seconds, that this event or task has had in any of its versions. If a client syncs only
+    /// items after some date, and this time is before that date, the client may never have received the item.
     pub lowest_end: i64,
     /// The WebDAV properties that clients have set on the item. RFC 4918 §4
     pub properties: Properties,
@@ -460,7 +461,7 @@ pub struct Device {
     pub blocked: bool,
     /// The state of a remote wipe of the account's data on the device, if one was requested.
     pub wipe: Option<Wipe>,
-    /// The key for the MACs that authenticate the device's sync keys.
+    /// The secret key with which the server authenticates (by a MAC) the ActiveSync sync keys that it gives to this device.
     pub secret: [u8; 32],
     /// The information that the device reports about itself, such as its model.
     pub facts: BTreeMap<String, String>,

@@ -1,7 +1,8 @@
 //! References to credentials, and the facts by which the directory decides whether a credential is still valid.
 //!
 //! The fields of a record are stored by position, so released records cannot grow. These facts are therefore separate records.
-//! Each is committed in one batch with the record that it describes, and only when all nodes have format level 10.
+//! Each is committed in one batch with the record that it describes, and only when all nodes of a cluster support data format
+//! level 10.
 
 use std::fmt;
 
@@ -46,7 +47,8 @@ impl fmt::Display for Fingerprint {
 pub struct CredentialRef {
     /// The account that the credential acts as. Administrators without an account and their tokens have none.
     pub account: Option<AccountId>,
-    /// The account's [epoch](AccessEpoch::number) when the credential was presented.
+    /// The account's [epoch](AccessEpoch::number) when the credential was presented. The epoch changes when the account is
+    /// secured after a break-in, which makes this reference invalid.
     pub epoch: u64,
     /// The password, session, token or certificate that was presented.
     pub source: CredentialSource,
@@ -72,8 +74,8 @@ pub enum CredentialSource {
     Local,
 }
 
-/// An account's epoch changes when the account is secured after a break-in. That ends all sessions, links and other things that
-/// the account's earlier credentials have opened or created.
+/// The current "epoch" of an account: a number that changes when the account is secured after a break-in. The change ends all
+/// sessions, links and other things that the account's earlier credentials have opened or created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessEpoch {
     /// A random number, so that no earlier epoch can return. An account without this record has epoch 0.
@@ -85,7 +87,8 @@ pub struct AccessEpoch {
 /// Details of an account's web session, stored beside the session's [credential](super::access::StoredCredential).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionDetails {
-    /// The account's [epoch](AccessEpoch::number) at the login.
+    /// The account's [epoch](AccessEpoch::number) at the login. The epoch changes when the account is secured after a break-in,
+    /// which ends this session.
     pub epoch: u64,
     /// The fingerprint of the account's password (local or in an LDAP directory) at the time of the login, whether or not the
     /// login used the password.
@@ -103,8 +106,9 @@ pub struct SessionDetails {
 pub struct RoleUse {
     /// When the request came.
     pub at: Timestamp,
-    /// The time of the login or re-authentication that the request came with. The request keeps the role active only for
-    /// browsers with this proof or a later one.
+    /// When the user had last authenticated, by login or re-authentication, according to the request's cookie. The request
+    /// extends the idle timeout of the administrative role only for cookies from that authentication or a later one, so that a
+    /// stolen older cookie gains nothing.
     pub proved: Timestamp,
 }
 
@@ -128,12 +132,12 @@ impl Default for SessionPolicy {
     }
 }
 
-/// Records which credential has created a link, a subscription or a deferred action.
+/// Records which credential has created a link (such as an invitation), a subscription or an action that runs later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provenance {
     /// The link, subscription or action works only while this credential is valid.
     pub credential: CredentialRef,
-    /// When the sweeper may remove this record. With `None`, the record is removed together with the link, subscription or
-    /// action.
+    /// When the background cleanup (sweeper) may remove this record. With `None`, the record is removed together with the link,
+    /// subscription or action.
     pub expires: Option<Timestamp>,
 }

@@ -202,7 +202,8 @@ pub struct AppPassword {
     pub name: String,
     /// The hash of the password. The password is long and random, so one round of a fast hash is enough.
     pub hash: [u8; APP_PASSWORD_HASH_OCTETS],
-    /// The protocols that accept this password; `None` for all. A [restricted](super::restriction) password has an empty list.
+    /// The protocols that accept this password; `None` for all. A password with [restricted rights](super::restriction) has an
+    /// empty list here, and its protocols in a separate record.
     pub protocols: Option<Vec<Protocol>>,
     /// When the application password was created.
     pub created: Timestamp,
@@ -293,8 +294,8 @@ impl fmt::Display for Protocol {
     }
 }
 
-/// The secret from which the SCRAM salts of unknown accounts are derived. The secret never changes, because changing salts would
-/// reveal which accounts do not exist.
+/// The secret from which fake SCRAM salts for unknown accounts are derived. The secret never changes, because changing salts
+/// would reveal which accounts do not exist.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DecoyKey {
     /// The secret: random bytes.

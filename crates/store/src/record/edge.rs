@@ -5,7 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// An edge server. The record exists from the edge's invitation on.
+/// An edge: a rented server that lends its public IP address to this server. The record is created when the edge is invited,
+/// before it has joined.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Edge {

@@ -3,7 +3,8 @@
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// Marks a store whose message data is encrypted. The mark is not secret, and so is part of every backup.
+/// A marker record whose presence means that the store's message data is encrypted. The record is not secret, and so is part of
+/// every backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EncryptionMark {
     /// When encryption was turned on.

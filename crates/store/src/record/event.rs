@@ -58,7 +58,8 @@ types! {
     AuditWritten = "audit.written";
     /// An administrator tests a webhook.
     WebhookTest = "webhook.test";
-    /// The items of a collection, or the collections or devices of an account, have changed.
+    /// The items of a collection (such as a calendar or address book) have changed, or an account's list of collections or
+    /// devices has.
     CollectionChanged = "collection.changed";
 }
 

@@ -43,7 +43,8 @@ pub struct ExpungedMessage {
     pub thread: ThreadId,
 }
 
-/// The name and keywords of a deleted mailbox, stored until its messages are reaped, so that they can be kept for undelete.
+/// The name and keywords of a deleted mailbox, stored until garbage collection has removed its messages, so that these messages
+/// can be kept for undelete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptMailbox {
     /// The name that the mailbox had.

@@ -20,12 +20,13 @@ records! {
     RefusedLogins: "refused logins of a connected account",
 }
 
-/// All connected accounts of one local account. They share a record, so that compare and swap enforces the limit on their
-/// number.
+/// All mailboxes at other providers ("connected accounts") from which one local account fetches mail. They share a record, so
+/// that compare and swap enforces the limit on their number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectedAccounts(pub Vec<ConnectedAccount>);
 
-/// A mailbox at another provider, also called a source.
+/// A connected account: a user's mailbox at another provider, from which this server fetches mail. The code also calls it a
+/// source.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectedAccount {
     /// The id of the connected account, which is never reused and contains the time when it was added.
@@ -90,7 +91,8 @@ pub enum SourceState {
 /// A password that is encrypted with AES-256-GCM.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealedPassword {
-    /// Whether the key is the setting `fetch.key` rather than the tenant's [`PasswordKey`].
+    /// Whether the password was encrypted with the key in the setting `fetch.key`, rather than with the tenant's stored
+    /// [`PasswordKey`].
     pub has_configured_key: bool,
     /// The nonce, the ciphertext and the tag.
     pub bytes: Bytes,
@@ -133,14 +135,15 @@ pub struct FetchTrouble {
     pub is_over_quota: bool,
     /// The error, for the user.
     pub text: String,
-    /// Whether the user has been sent a notice.
+    /// Whether the user has been sent a message about this failure.
     pub is_reported: bool,
 }
 
 /// The logins in a row that a provider has refused, although the password has worked before.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefusedLogins {
-    /// A hash of the sealed password, which differs each time that a password is entered.
+    /// A hash of the encrypted password that the provider refused. The hash differs each time that a password is entered, even if
+    /// the password is the same.
     pub password_digest: [u8; 32],
     /// How many logins in a row the provider has refused: at least 1.
     pub count: u32,
@@ -165,9 +168,10 @@ pub struct FetchedMessage {
 pub enum FetchOutcome {
     /// The message entered the spool with this id.
     Accepted(MessageId),
-    /// The message's history has shown that the message was delivered.
+    /// The message was delivered here, as its delivery history has confirmed.
     Delivered(MessageId),
-    /// The account already had the message, or the message's history had expired before it was checked.
+    /// The local account already had the message. Also used if the delivery could not be confirmed, because the message's
+    /// delivery history had expired.
     AlreadyHere,
     /// A scanner has refused the message, it was larger than the provider had said, or it left the queue undelivered.
     Refused,

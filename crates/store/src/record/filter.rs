@@ -14,20 +14,22 @@ pub const MAX_IMPLICIT_OF_SENDER: usize = 5;
 pub struct Training {
     /// The id of the last command that changed the model's training.
     pub revision: Option<CommandId>,
-    /// The number of training events for legitimate mail.
+    /// The number of messages that the model has learned as legitimate mail (ham).
     pub ham: u32,
-    /// The number of training events for spam.
+    /// The number of messages that the model has learned as spam.
     pub spam: u32,
-    /// Whether the account lets the server-wide model use its training events.
+    /// Whether the account lets the server-wide spam model learn from the messages that the account has labelled.
     pub is_shared: bool,
     /// The day to which `senders` applies, in days since 1970.
     day: u64,
-    /// For each implicit label given on `day`, a hash of the message's sender.
+    /// A hash of the sender of each message that was labelled implicitly (such as by reading it) on `day`. The list enforces the
+    /// daily limits on such labels.
     senders: Vec<u32>,
 }
 
 impl Training {
-    /// Counts an implicit label for a message of this sender. Returns false, and counts nothing, if a daily limit is reached.
+    /// Counts a label that was inferred from an action such as reading, for a message of this sender. Returns false, and counts
+    /// nothing, if a daily limit is reached.
     pub fn count_implicit(&mut self, sender: u32, now: Timestamp) -> bool {
         let day = now.as_secs() / (24 * 60 * 60);
         if day != self.day {

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Record, ban::Network, credential::Fingerprint, records};
 
-/// The cluster format level from which all nodes know the records of this module.
+/// The cluster's format level (the newest data format that all its nodes support) from which all nodes know the records of this
+/// module.
 pub const LOGINS_FORMAT_LEVEL: u32 = 13;
 
 records! {

@@ -66,8 +66,8 @@ pub struct MailboxState {
     pub deleted: u32,
     /// How many [`Vanished`] records of expunged messages the mailbox has.
     pub vanished: u32,
-    /// The records of expunged messages up to this MODSEQ were deleted. A client that last synchronised before this MODSEQ is
-    /// told that all missing messages have vanished.
+    /// The MODSEQ up to which the records of expunged messages were deleted. A client that last synchronised before this MODSEQ
+    /// cannot be told exactly what was expunged since, and is told that all missing messages have vanished.
     pub vanished_floor: ModSeq,
 }
 
@@ -85,7 +85,8 @@ pub struct MailboxMessage {
     pub flags: StoredFlags,
     /// The date that IMAP reports as INTERNALDATE.
     pub internal_date: Timestamp,
-    /// The MODSEQ at which the message was appended. Above the mailbox's `vanished_floor`, this MODSEQ grows with the UID.
+    /// The MODSEQ at which the message was appended. Messages with higher UIDs have higher values, except for values up to the
+    /// mailbox's `vanished_floor`, which a migration may have inserted out of order.
     pub appended: ModSeq,
     /// The MODSEQ of the message's last change. If it differs from `appended`, the message is in the index of changed messages.
     pub modseq: ModSeq,
@@ -93,8 +94,8 @@ pub struct MailboxMessage {
     pub document: DocumentId,
     /// The thread that the message was stored with. The thread may have been merged into another since.
     pub thread: ThreadId,
-    /// Seconds from the time in the message's id to its [save date](Self::saved). This must stay the last field, because 0 is
-    /// not stored.
+    /// The message's [save date](Self::saved), as the number of seconds after the timestamp inside the message's id. This must
+    /// stay the last field, because the value 0 is left out of the stored record.
     #[serde(
         skip_serializing_if = "is_zero",
         deserialize_with = "deserialize_trailing_field"
@@ -132,7 +133,7 @@ pub struct MessageSummary {
     /// Header fields of this delivery, such as Return-Path (RFC 5321 §4.4), which precede the data when the
     /// message is read. The data is shared by all recipients.
     pub prefix: Bytes,
-    /// How much of the message was parsed for `summary`.
+    /// Whether all, part or none of the message's MIME structure was parsed to build its IMAP summary.
     pub parsed: Parsed,
     /// The envelope, body structure and header fields, encoded by the crate `imap`. If absent, they are computed on request.
     pub summary: Option<Bytes>,
@@ -153,8 +154,9 @@ pub enum Parsed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeMark;
 
-/// The messages that were expunged at one MODSEQ. A record with empty `runs` instead lists messages whose flags changed while
-/// they had `\Deleted`. JMAP hides messages with `\Deleted`, and must know during which MODSEQs each was hidden.
+/// The messages that were expunged at one MODSEQ, for VANISHED responses (RFC 7162). A record with empty `runs` instead lists
+/// messages whose flags changed while they had `\Deleted`. JMAP hides messages with `\Deleted`, and must know during which
+/// MODSEQs each was hidden.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vanished {
     /// When the messages were expunged or changed.
@@ -180,7 +182,8 @@ pub struct VanishedMessage {
     pub thread: ThreadId,
     /// The MODSEQ at which the message was appended.
     pub appended: ModSeq,
-    /// If the message had `\Deleted`, the MODSEQ of its previous change.
+    /// If the message had the flag `\Deleted`, the MODSEQ of its last change before the change that this record describes;
+    /// otherwise `None`.
     pub deleted: Option<ModSeq>,
 }
 

@@ -9,7 +9,7 @@ pub const MAX_JOB_LINE_OCTETS: usize = 4096;
 /// A maintenance job that has not ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MaintenanceJob {
-    /// The id of the job's entry in the audit log.
+    /// The id (the "receipt") of the job's entry in the audit log.
     pub receipt: ReceiptId,
     /// When the job was requested.
     pub at: Timestamp,

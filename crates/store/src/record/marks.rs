@@ -1,5 +1,5 @@
-//! The marks of a queued message: facts that one part of the server records as a string, and that another part later uses for a
-//! decision.
+//! "Marks": machine-readable annotations of a queued message. A mark is a fact that one part of the server records as a string,
+//! and that another part later uses for a decision.
 //!
 //! The strings are in stores and backups, and travel between nodes of different versions. **They are a stored format: never
 //! reword one**, even where it reads like English. Only this module writes and parses the strings. Other code uses the types of
@@ -55,16 +55,19 @@ impl Relation {
     }
 }
 
-/// A fact about the arrival of a message. `Display` gives the stored form.
+/// A machine-readable annotation ("mark") on how a message entered the queue. It is stored as a string among the results of
+/// checks in [`Arrival::verdicts`], and `Display` gives that string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Mark<'m> {
-    /// The server has derived the message from the message with this id. This mark must be the first verdict.
+    /// The server has derived the message from the message with this id. This annotation must be the first entry of
+    /// [`Arrival::verdicts`].
     MadeFrom(Relation, MessageId),
     /// The server has written or redirected the message on behalf of this address, and routes it like that address's mail. This
-    /// mark must be the last verdict.
+    /// annotation must be the last entry of [`Arrival::verdicts`].
     SentFor(&'m EmailAddress),
-    /// The message was fetched from the connected account with this address. This mark must be the first verdict.
+    /// The message was fetched from the user's mailbox at another provider that has this address. This annotation must be the
+    /// first entry of [`Arrival::verdicts`].
     FetchedFrom(&'m str),
     /// The message had this id in the queue of another server.
     Imported(&'m str),
@@ -97,13 +100,14 @@ impl fmt::Display for Mark<'_> {
 }
 
 impl Arrival {
-    /// Adds a mark as the last verdict. If the list of verdicts is full, the mark replaces the last verdict.
+    /// Appends an annotation to `verdicts`, the list of check results and annotations of the message. If that list is full, the
+    /// annotation replaces the last entry.
     pub fn add_mark(&mut self, mark: Mark<'_>) {
         self.verdicts.truncate(MAX_VERDICTS - 1);
         self.verdicts.push(mark.to_string());
     }
 
-    /// Whether any verdict is this mark.
+    /// Whether `verdicts`, the list of check results and annotations of the message, contains this annotation.
     #[must_use]
     pub fn has_mark(&self, mark: Mark<'_>) -> bool {
         !self.verdicts.is_empty() && self.verdicts.contains(&mark.to_string())
@@ -158,14 +162,16 @@ impl Arrival {
         self.verdicts.iter().filter_map(|verdict| ScanMark::read(verdict))
     }
 
-    /// Returns the verdicts of a message that did not come from a client, or else nothing. The verdicts of a client's message
-    /// are results of checks, and must not be mistaken for the server's own marks.
+    /// Returns `verdicts` if the server has created the message itself, and an empty list if the message came from an SMTP
+    /// client. For a client's message, `verdicts` holds results of checks, which must not be mistaken for the server's own
+    /// annotations.
     fn verdicts_without_client(&self) -> &[String] {
         if self.peer.is_some() { &[] } else { &self.verdicts }
     }
 }
 
-/// The DMARC result in a message's first verdict, which the sender checks write as `spf=pass dkim=none dmarc=pass arc=none`.
+/// The DMARC result of a message. It is parsed from the first entry of [`Arrival::verdicts`], which the sender checks write as
+/// `spf=pass dkim=none dmarc=pass arc=none`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DmarcMark {
@@ -229,7 +235,8 @@ impl ScanResult {
     }
 }
 
-/// The verdict of a scanner. `Display` gives the stored form: `clamav=virus (Eicar)` or `rspamd=spam (score 7.0 BAYES_SPAM)`.
+/// The verdict of a spam scanner, virus scanner or milter on a message. `Display` gives the stored form: `clamav=virus (Eicar)`
+/// or `rspamd=spam (score 7.0 BAYES_SPAM)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ScanMark<'m> {
@@ -255,11 +262,13 @@ impl<'m> ScanMark<'m> {
         }
     }
 
-    /// Parses a stored verdict or the reason for a quarantine. Returns `None` if the text is not a scanner's verdict.
+    /// Parses a scanner's verdict, such as `clamav=virus (Eicar)`, from an entry of [`Arrival::verdicts`] or from the reason for
+    /// a quarantine. Returns `None` for any other text.
     #[must_use]
     pub fn read(stored: &'m str) -> Option<Self> {
         let (scanner, rest) = stored.split_once('=')?;
-        // Notes such as `junk: …` can quote the sender's text after their colon, which must not be parsed as a verdict.
+        // Entries for people, such as `junk: …`, can quote text from the sender after their colon. That text must not be mistaken
+        // for a scanner's verdict.
         if scanner.contains(": ") {
             return None;
         }
@@ -290,18 +299,20 @@ impl fmt::Display for ScanMark<'_> {
     }
 }
 
-/// A cause of a hold or a quarantine that has no [`ReasonKind`] of its own. `Display` gives the stored form.
+/// A cause for holding or quarantining a message that has no [`ReasonKind`] of its own, and is therefore recognised by a fixed
+/// string in the reason's text. `Display` gives that string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum HoldMark {
     /// The message's author is not authenticated, and forwarding would make the message pass DMARC for a local domain.
     UnprovenAuthor,
-    /// A post waits for a moderator. Text for people may follow this mark.
+    /// A mailing list post waits for a moderator's decision. In the stored reason, an explanation for people may follow the fixed
+    /// string.
     AwaitsModerator,
 }
 
 impl HoldMark {
-    /// Returns the mark that the text of a reason contains, if any.
+    /// Returns the cause of a hold whose fixed string is in the text of `reason`, if there is one.
     #[must_use]
     pub fn read(reason: &Reason) -> Option<Self> {
         if reason.text == UNPROVEN_AUTHOR {
@@ -334,17 +345,18 @@ pub struct ReplyMark<'m> {
 }
 
 impl<'m> ReplyMark<'m> {
-    /// The text that opens the parentheses after the server's address, if that server is the provider of a connected account.
+    /// The text that identifies the replying server as the user's other mail provider (that of a connected account). In the
+    /// stored reply, it comes first in the parentheses after the server's address.
     pub const PROVIDER: &'static str = "the provider of a connected account; ";
 
-    /// Creates the mark for another server's reply, to be stored as text.
+    /// Combines the description of another server and its SMTP reply, to be stored as text in a message's delivery history.
     #[must_use]
     pub const fn new(server: &'m str, reply: &'m str) -> Self {
         Self { server, reply }
     }
 
-    /// Parses the reply or the reason in a step of a message's history. Returns `None` if the text has no reply of another
-    /// server.
+    /// Parses another server's SMTP reply out of a text from a message's delivery history. Returns `None` if the text contains no
+    /// such reply.
     #[must_use]
     pub fn read(stored: &'m str) -> Option<Self> {
         let (server, reply) = stored.split_once(REPLIED)?;
@@ -358,13 +370,13 @@ impl fmt::Display for ReplyMark<'_> {
     }
 }
 
-/// A suffix for the reason of a failure, which names the bounce message that reported the failure to the sender. The webmail
-/// hides everything from this mark on.
+/// The text "; reported to the sender by message ID", which is appended to the reason of a failed delivery. ID is the id of the
+/// bounce message. The webmail cuts the reason off at this text before showing it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReportMark(MessageId);
 
 impl ReportMark {
-    /// Creates the mark for the bounce message with this id.
+    /// Creates the suffix for a failure's reason that names the bounce message with this id.
     #[must_use]
     pub const fn new(report: MessageId) -> Self {
         Self(report)

@@ -1,4 +1,4 @@
-//! Masked addresses, which a user gives away in place of the real address.
+//! Masked addresses ("masks"): generated email addresses that a user gives away in place of the real address.
 
 use message::{AccountId, EmailAddress, MessageId, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,8 @@ records! {
     MaskedMessage: "message to a masked address",
 }
 
-/// A masked address ("mask"), with its settings and statistics.
+/// A masked address ("mask"), with its settings and statistics. A mask is a generated address that a user gives away in place of
+/// the real address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mask {
     /// The masked address, in lower case.
@@ -49,7 +50,7 @@ pub enum MaskState {
     /// Mail for the masked address is accepted.
     #[default]
     Enabled,
-    /// Mail is accepted, and the first message enables the mask.
+    /// The masked address has not been used yet. Mail is accepted, and the first message changes the state to `Enabled`.
     Pending,
     /// Mail for the masked address is refused.
     Disabled,
@@ -65,7 +66,7 @@ impl MaskState {
     }
 }
 
-/// Somebody who has written to a mask.
+/// A sender that has written to a masked address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MaskSender {
     /// The address in From, which may be forged.
@@ -94,6 +95,6 @@ pub struct MaskedMessage {
     pub mask: EmailAddress,
     /// Hashes of the addresses to which a reply or a read receipt may go.
     pub parties: Vec<[u8; 8]>,
-    /// When the sweeper removes this record.
+    /// When the background cleanup (sweeper) removes this record.
     pub expires: Timestamp,
 }

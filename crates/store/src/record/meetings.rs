@@ -12,7 +12,8 @@ records! {
     FormerAddress: "former address of an account",
 }
 
-/// The cluster format level from which the records of meetings and former addresses are written.
+/// The cluster's format level (the newest data format that all its nodes support) from which the records of meetings and former
+/// addresses are written.
 pub const MEETINGS_FORMAT_LEVEL: u32 = 12;
 
 /// How long the record of a meeting outlives the meeting.
@@ -21,7 +22,7 @@ pub const MEETING_RETENTION: Duration = Duration::from_hours(180 * 24);
 /// One account's record of the event or task with one UID.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MeetingRecord {
-    /// The meeting's iCalendar UID, by which the sweeper finds out whether a calendar still has the meeting.
+    /// The meeting's iCalendar UID, by which the background cleanup (sweeper) finds out whether a calendar still has the meeting.
     pub uid: String,
     /// The revision of the newest scheduling messages that the account has sent as the organizer.
     pub sent: Option<MeetingRevision>,
@@ -41,8 +42,8 @@ pub struct MeetingRecord {
     pub people: Vec<MeetingPerson>,
     /// Whether the meeting is known to be in no calendar.
     pub is_deleted: bool,
-    /// When the sweeper next checks whether a calendar has the meeting. The sweeper removes this record only if the meeting was
-    /// already known to be deleted.
+    /// When the background cleanup (sweeper) next checks whether a calendar still has the meeting. The sweeper removes this
+    /// record only if the meeting was already known to be deleted.
     pub check_at: Timestamp,
 }
 
@@ -64,7 +65,8 @@ pub struct MeetingPerson {
     pub address: [u8; 16],
     /// The account that had the address when it became part of the meeting.
     pub account: AccountId,
-    /// Whether the stored copy of the meeting now has another address of this account.
+    /// Whether the stored copy of the meeting no longer lists this address, but lists another address of the same account, as
+    /// after a rename.
     pub is_replaced: bool,
 }
 

@@ -116,8 +116,8 @@ impl ProfileField {
     }
 }
 
-/// The self-service features that a tenant has turned off for its users. The tenant's tier may turn off more. This record is
-/// written only when all nodes have format level 10.
+/// The self-service features that a tenant has turned off for its users. The tenant's service tier may turn off more. This record
+/// is written only when all nodes of a cluster support data format level 10.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SelfServiceRule {
     /// The features that users may not use. Empty for a tenant without this record.

@@ -53,7 +53,8 @@ pub struct SourceAddress {
     pub sent: u32,
 }
 
-/// The throttling state for a site, such as the servers of one provider: how much traffic the site has shown that it accepts.
+/// The throttling state for a destination site, such as all mail servers of one provider: how many connections the site accepts,
+/// and how long to back off.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SiteLimit {
     /// How many connections to the site may be open at the same time.

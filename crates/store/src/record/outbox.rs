@@ -14,7 +14,7 @@ pub const MAX_SUBMISSIONS: usize = 100;
 /// The most snoozed messages that an account may have.
 pub const MAX_SNOOZES: usize = 1000;
 
-/// The submissions and snoozes of an account.
+/// The outbox of an account: its JMAP email submissions and its snoozed messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outbox {
     /// A counter that grows with each change of a submission.
@@ -23,7 +23,8 @@ pub struct Outbox {
     pub submissions: Vec<SubmittedMail>,
     /// The submissions that have expired most recently, each with the revision at which it expired.
     pub expired: Vec<(MessageId, u64)>,
-    /// The list `expired` has all submissions that expired after this revision.
+    /// The outbox revision from which changes can still be reported to clients: the list `expired` has all submissions that
+    /// expired after this revision, but may lack earlier ones.
     pub oldest_revision: u64,
     /// The snoozed messages, which will return to the INBOX.
     pub snoozes: Vec<Snooze>,
@@ -46,10 +47,11 @@ pub struct SubmittedMail {
     pub status: UndoStatus,
     /// Whether the submission has moved the email out of the drafts.
     pub has_moved_draft: bool,
-    /// The mailbox and UID at which a scheduled email waits. If the email is gone from there, the submission is canceled.
+    /// The mailbox and UID of the user's copy of an email that is scheduled for later sending. If the email is gone from there,
+    /// the submission is canceled.
     pub scheduled: Option<(MailboxId, Uid)>,
-    /// How many steps the message's history had at the submission's last revision; `None` if the message had left the spool by
-    /// then.
+    /// The number of entries in the message's delivery history when the submission was last updated; `None` if the message had
+    /// left the spool by then.
     pub steps: Option<u32>,
     /// The outbox revision at which the submission was created.
     pub created: u64,

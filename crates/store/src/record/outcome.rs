@@ -25,19 +25,20 @@ pub enum Outcome {
         /// The UIDVALIDITY of the new mailbox.
         uid_validity: UidValidity,
     },
-    /// One step of removing a deleted mailbox, collection or blob is done.
+    /// One step of garbage collection for a deleted mailbox, collection or blob is done.
     Reaped {
         /// Whether nothing is left to remove.
         finished: bool,
     },
     /// Messages were copied or moved.
     Copied(Copied),
-    /// The mailbox's mark for `\Recent` was raised.
+    /// The highest UID that the mailbox has reported as `\Recent` was raised.
     MarkedRecent {
-        /// The mark before the command. Messages with higher UIDs are `\Recent` for the caller's session alone.
+        /// The highest UID that had been reported as `\Recent` before this command. Messages with higher UIDs are `\Recent` for
+        /// the caller's session alone.
         previous: Uid,
     },
-    /// An item of a collection was stored or moved.
+    /// An item of a collection, such as a calendar event or a contact, was stored or moved.
     ItemWritten(WrittenItem),
 }
 

@@ -25,7 +25,7 @@ pub const MEMBER_RIGHTS: Rights = Rights::ALL.without(Rights::ADMINISTER);
 pub const MAX_FULL_NAME_BYTES: usize = 256;
 /// How many groups an account may be in. Active Directory allows 1,015.
 pub const MAX_GROUPS: usize = 1024;
-/// How many members of a group may be addresses without an account.
+/// How many members of a group may be external addresses ("guests"), which have no account in the tenant.
 pub const MAX_GUESTS: usize = 10_000;
 
 records! {
@@ -98,8 +98,8 @@ pub struct Origin {
     pub distinguished_name: Option<String>,
     /// The `userName` of SCIM, which need not be an address.
     pub user_name: Option<String>,
-    /// The aliases, and the guests of a group, that came from the source directory. Synchronisation removes no other aliases or
-    /// guests.
+    /// The account's aliases, and a group's external members, that came from the LDAP directory or from SCIM. Synchronisation
+    /// removes only these, never those that were added here.
     pub aliases: BTreeSet<EmailAddress>,
     /// Whether synchronisation has suspended the account. Synchronisation does not resume an account that an administrator has
     /// suspended.

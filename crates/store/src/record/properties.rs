@@ -1,4 +1,4 @@
-//! Subscriptions, access control lists, metadata and the mark for `\Recent`.
+//! Subscriptions, access control lists, IMAP metadata, and the highest UID that was reported as `\Recent`.
 //!
 //! Each record is deleted with its mailbox or account. An entry that names another mailbox or account may outlive it: reads
 //! leave such entries out, and later commands remove them. This is safe because ids are never reused.

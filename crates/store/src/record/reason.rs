@@ -6,7 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 macro_rules! kinds {
     ($($(#[$comment:meta])* $kind:ident = $number:literal, $name:literal;)+) => {
-        /// The kind of a reason, for filters and metrics.
+        /// The category of a reason why a delivery is deferred, held or has failed, for filters and metrics.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
         #[repr(u8)]
         pub enum ReasonKind {$(
@@ -140,7 +140,8 @@ impl fmt::Debug for Reason {
 impl Serialize for Reason {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.kind {
-            // The kind `Other` is omitted, unless the text begins with a control character, which would be misread as a kind.
+            // A stored reason begins with a control character that encodes its kind. For the kind `Other` that character is
+            // omitted, unless the text itself begins with a control character, which would be misread as a kind.
             ReasonKind::Other if !self.text.starts_with(char::is_control) => {
                 serializer.serialize_str(&self.text)
             }
@@ -156,7 +157,8 @@ impl<'de> Deserialize<'de> for Reason {
         let known_kind = ReasonKind::ALL.iter().find(|kind| **kind as u8 == number);
         let kind = known_kind.copied().unwrap_or_default();
 
-        // The kind's character is removed even if the kind is unknown, because a later version may have written the record.
+        // Remove the leading control character, which encodes the reason's kind, even if that kind is unknown: a later version
+        // may have written the record.
         if number < b' ' && !text.is_empty() {
             text.remove(0);
         }

@@ -36,10 +36,11 @@ pub struct Recovery {
 pub struct RecoveryAddress {
     /// The address as it was entered.
     pub address: EmailAddress,
-    /// The account's role when the recovery address was set. It is recorded because whoever set the address may lack the rights
-    /// of a role that the account gets later.
+    /// The administrative role that the account had when the recovery address was set. If the account gets a wider role later,
+    /// whoever set the address may not be entitled to that role.
     pub role: Option<Grant>,
-    /// The account whose session or token has set the address, so that `account secure` of an administrator finds the address.
+    /// The account whose session or token has set the recovery address. If that account is an administrator's and is secured
+    /// after a break-in, `account secure` finds the address by this field.
     pub set_by: Option<AccountId>,
 }
 

@@ -15,7 +15,8 @@ use super::{
     records,
 };
 
-/// The cluster format level from which all nodes know the records of this module.
+/// The cluster's format level (the newest data format that all its nodes support) from which all nodes know the records of this
+/// module.
 pub const RESTRICTIONS_FORMAT_LEVEL: u32 = 14;
 
 /// The only scope in the record of a restricted token. No API route accepts this scope.

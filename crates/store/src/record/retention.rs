@@ -108,7 +108,7 @@ pub struct ArchiveRoute {
     pub fields: String,
 }
 
-/// The request to erase an account, and the receipt for it.
+/// The request to erase an account's data, and the report on what was erased.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccountErasure {
     /// The address of the account.

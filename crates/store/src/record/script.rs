@@ -23,7 +23,8 @@ pub struct ScriptList {
     pub names: BTreeSet<String>,
     /// The name of the active script, which runs at delivery.
     pub active: Option<String>,
-    /// The ids of those scripts whose id is not the default, the CRC-32 of the name.
+    /// The JMAP ids of scripts, by name. Only ids that differ from the default, which is the CRC-32 of the script's name, are
+    /// stored.
     #[serde(
         skip_serializing_if = "BTreeMap::is_empty",
         deserialize_with = "deserialize_trailing_field"
@@ -80,12 +81,13 @@ pub struct MailRules {
 }
 
 impl MailRules {
-    /// The name of the [annotation](Self::annotation) that holds the rules defined by a search.
+    /// The name of the [annotation](Self::annotation), a comment at the top of the generated Sieve script, that holds the mail
+    /// rules whose condition is a search query.
     pub const SEARCH_RULES: &str = "search-rules";
 
-    /// Returns the name and value of each annotation. Data that the record has no field for is stored as a comment `# NAME
-    /// VALUE` at the top of the script, so that the record stays readable for every version that shares a store or a cluster.
-    /// Comments further down do not count, because they may be the text of a reply.
+    /// Returns the name and value of each annotation. An annotation is data that this record has no field for, stored as a
+    /// comment `# NAME VALUE` at the top of the script, so that the record stays readable for every version that shares a store
+    /// or a cluster. Comments further down do not count, because they may be the text of a reply.
     pub fn annotations(&self) -> impl Iterator<Item = (&str, &str)> {
         let lines = self.source.lines();
         lines.map_while(|line| line.strip_prefix("# ")?.split_once(' '))

@@ -1,4 +1,4 @@
-//! One reader's private `\Seen` flags in the mailboxes of a group.
+//! One user's private `\Seen` flags in the shared mailboxes of a group.
 //!
 //! The flags are stored by the document id of each message, which stays the same when the message moves to another mailbox of
 //! the group.

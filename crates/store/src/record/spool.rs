@@ -21,16 +21,16 @@ use super::{
 
 /// Maximum total size in bytes of a message's DKIM signatures. Two signatures take less than 3000 bytes.
 pub const MAX_SIGNATURES_OCTETS: usize = 16 << 10;
-/// Maximum size in bytes of the header fields of a [`Screening`].
+/// Maximum size in bytes of the header fields that the checks of an incoming message add to it; see [`Screening`].
 pub const MAX_SCREENING_OCTETS: usize = 16 << 10;
 /// Maximum size in bytes of a stored text about a message, such as a HELO name, an SMTP reply or a reason.
 pub const MAX_FACT_OCTETS: usize = 1024;
-/// The most entries in [`Arrival::verdicts`].
+/// The most check results and annotations that are stored for a message, in [`Arrival::verdicts`].
 pub const MAX_VERDICTS: usize = 16;
 /// How many recipients a message may have. RFC 5321 §4.5.3.1.8 asks for at least 100.
 pub const MAX_RECIPIENTS: usize = 1000;
-/// The due time of a scheduled message that waits for [`OutboxChange::Release`](crate::command::OutboxChange::Release): the year
-/// 9999.
+/// The placeholder due time (in the year 9999) of a message that is scheduled for later sending. The message becomes due only
+/// through [`OutboxChange::Release`](crate::command::OutboxChange::Release).
 pub const ON_RELEASE: Timestamp = Timestamp::from_millis(253_370_764_800_000);
 
 /// A message in the spool. The record is deleted with the message's last pending recipient.
@@ -124,8 +124,8 @@ pub struct Arrival {
     pub tls: Option<String>,
     /// The account that had logged in.
     pub login: Option<AccountId>,
-    /// Results of checks, such as `spf=pass`, and the server's own marks: at most [`MAX_VERDICTS`] entries. Code writes and
-    /// reads marks only through [`marks`](super::marks).
+    /// Results of checks, such as `spf=pass`, and machine-readable annotations ("marks") by this server: at most [`MAX_VERDICTS`]
+    /// entries. Code writes and reads the annotations only through the module [`marks`](super::marks).
     pub verdicts: Vec<String>,
 }
 
@@ -187,7 +187,8 @@ pub struct SpoolRecipient {
 }
 
 impl SpoolRecipient {
-    /// Whether the recipient is due at [`ON_RELEASE`], so that the queue cannot have started to deliver to it.
+    /// Whether the recipient still waits for the message's scheduled send time, with the placeholder due time [`ON_RELEASE`]. The
+    /// queue cannot have started to deliver to such a recipient.
     #[must_use]
     pub fn awaits_release(&self) -> bool {
         self.state == RecipientState::Due(ON_RELEASE)
@@ -225,7 +226,7 @@ pub enum Route {
     List,
     /// To the members of the mailing list that has the recipient's address: a post that the list has accepted.
     Members {
-        /// The number of the last member who has got a copy, after whom distribution continues.
+        /// The number of the last list member who has got a copy of the post. The distribution continues with the next member.
         after: Option<u64>,
     },
     /// To an external archive, with the envelope in header fields and the return path `<>`. The delivery is retried forever.
@@ -330,7 +331,7 @@ pub struct Attempt {
     pub why: Reason,
 }
 
-/// An entry of the due index. The value is empty, because the key has all the data.
+/// The value of an entry in the index of recipients by due time. The value is empty, because the key has all the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Due;
 

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::state::{Limits, TenantState, Usage};
 
-/// A tenant's limits, features and status. A tenant without this record is active and has no tier.
+/// A tenant's limits, features and status. A tier is a set of limits and features that the configuration defines. A tenant
+/// without this record is active and has no tier.
 ///
 /// The values of the tier are copied here, because commands cannot read the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,11 +18,11 @@ pub struct TenantPlan {
     pub tier: Option<String>,
     /// The tenant's limits. The limits on accounts and storage are enforced through their copies in [`TenantState`].
     pub limits: BTreeMap<Resource, u64>,
-    /// The limits that were set individually, and so do not follow the tier.
+    /// The limits that were set individually for this tenant, and so do not change with its service tier.
     pub adjusted: BTreeSet<Resource>,
     /// The features that the tenant may use; `None` for all.
     pub features: Option<BTreeSet<String>>,
-    /// Whether the features were set individually, and so do not follow the tier.
+    /// Whether the features were set individually for this tenant, and so do not change with its service tier.
     pub has_adjusted_features: bool,
     /// The tenant's status, which applies as long as the tenant is not deleted.
     pub standing: Status,
@@ -224,7 +225,7 @@ impl DayUsage {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notices(pub BTreeMap<Resource, Notice>);
 
-/// The last notice about a limit.
+/// The last warning that a tenant was sent about approaching or reaching one of its limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notice {
     /// The threshold that the usage had reached, in percent of the limit.

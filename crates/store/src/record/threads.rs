@@ -10,7 +10,8 @@ records! {
     ThreadMerge: "merge of threads",
 }
 
-/// The thread that a Message-ID belonged to when the account first saw it. Older threads sort first.
+/// The conversation thread that a Message-ID was assigned to when the account first saw that Message-ID. Values of this type sort
+/// by age, the oldest thread first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct KnownThread {
     /// The MODSEQ of the thread's first message.
@@ -22,7 +23,7 @@ pub struct KnownThread {
 /// Records that a thread was merged into an older thread. The records of its messages stay as they are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ThreadMerge {
-    /// The older thread, which has absorbed the thread in the key.
+    /// The older thread, into which the thread named in this record's key was merged.
     pub into: KnownThread,
     /// The MODSEQ of the message that has connected the two threads.
     pub at: ModSeq,

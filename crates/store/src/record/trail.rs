@@ -1,4 +1,5 @@
-//! The history ("trail") of a message, which is kept longer than the message.
+//! The delivery history ("trail") of a message, which is kept longer than the message. Each entry of the history is called a
+//! step.
 
 use bytes::Bytes;
 use message::{
@@ -17,10 +18,11 @@ use super::{deserialize_trailing_field, mailbox::Parsed, outcome::Appended, spoo
 pub const MAX_ACTOR_OCTETS: usize = 256;
 /// How many recipients the first step of a message's history lists at most.
 pub const MAX_TRAIL_RECIPIENTS: usize = 100;
-/// Maximum size in bytes of the note on what filters and scripts did.
+/// Maximum size in bytes of the text in a delivery history that describes what filters and Sieve scripts did with the message.
 pub const MAX_NOTE_OCTETS: usize = 4096;
 
-/// Records that a Sieve script has answered a sender (`vacation`) or seen a message (`duplicate`). The key says which.
+/// Records that a Sieve script has answered a sender (`vacation`) or seen a message (`duplicate`). The record's key identifies
+/// the sender or the message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tracked {
     /// When the record expires.
@@ -32,24 +34,25 @@ pub struct Tracked {
 pub struct OtlpPosition {
     /// Steps of message histories from this time on may not have been exported yet.
     pub since: Timestamp,
-    /// No message whose id is older than this time has an unexported step, or can get one.
+    /// The export is finished for all messages whose id has a timestamp before this time: all entries of their delivery histories
+    /// were exported, and they can get no new entries.
     pub oldest: Timestamp,
 }
 
-/// A step in the history of a message.
+/// One entry ("step") in the delivery history of a message, such as its acceptance or a delivery attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrailStep {
     /// When the step happened.
     pub at: Timestamp,
-    /// The id of the [`Settle`](crate::command::Settle) command that wrote the step, by which a repetition of that command is
-    /// recognised.
+    /// The id of the [`Settle`](crate::command::Settle) command that recorded this result of a delivery attempt. A retry of that
+    /// command is recognised by this id.
     pub command: Option<CommandId>,
     /// The path of the actor that proposed the command, at most [`MAX_ACTOR_OCTETS`] bytes; empty for a local delivery.
     pub actor: String,
     /// What happened to the message or its recipient in this step.
     pub event: TrailEvent,
-    /// The message's subject and Message-ID, only in the first step. An empty headline is not encoded, so older records without
-    /// this field stay readable.
+    /// The message's Subject and Message-ID, set only in the first entry of its history. An empty value is not encoded, so older
+    /// records without this field stay readable.
     #[serde(
         skip_serializing_if = "Headline::is_empty",
         deserialize_with = "deserialize_trailing_field"
@@ -98,8 +101,9 @@ impl Headline {
     }
 }
 
-/// Placeholder for an id at the end of a text in the first step of a message's history. Replies end with the message's id, and
-/// paths of actors with the connection's id. Both ids are known anyway, so this saves 50 bytes for each message.
+/// A one-byte placeholder for an id at the end of a text in the first entry of a delivery history. The SMTP reply there ends with
+/// the message's id, and the actor's path with the connection's id. Both ids are stored elsewhere too, so the placeholder saves
+/// 50 bytes for each message.
 const ID_PLACEHOLDER: &str = "\0";
 
 /// Replaces `id` at the end of a text by a one-byte placeholder, to save space.
@@ -152,7 +156,7 @@ pub enum TrailEvent {
         account: AccountId,
         /// The mailbox and UID of the stored message. A repeated command is answered with this value.
         appended: Appended,
-        /// Whether the message's summary is complete.
+        /// Whether all, part or none of the message's MIME structure was parsed to build its IMAP summary.
         parsed: Parsed,
     },
     /// A delivery attempt ended, other than by storing the message in a mailbox.

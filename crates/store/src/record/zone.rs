@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use message::{DomainName, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// The policies that `domain enforce` has made strict.
+/// Which of a domain's MTA-STS and DMARC policies the command `domain enforce` has switched to strict mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Enforcement {
     /// When the domain was created. The record does not apply to a later domain of the same name.
@@ -51,11 +51,12 @@ pub struct Publication {
     pub hostnames: Vec<String>,
     /// Whether the domain's mail came to this server when the operator last published its records.
     pub has_mail: bool,
-    /// The DMARC record, not written by this server, that `domain enforce` has made strict.
+    /// The domain's DMARC record from before `domain enforce` made it strict, if that record was not written by this server.
     pub replaced_dmarc: Option<String>,
     /// The DNS records that the server may replace and delete. Each is stored here before it is published.
     pub own: Vec<OwnRecord>,
-    /// For the selector of each DKIM key that is to sign next: since when the name servers have had its public key.
+    /// For each new DKIM key that waits to be used for signing, by selector: since when the name servers have served its public
+    /// key.
     pub keys_seen: BTreeMap<String, Timestamp>,
     /// The error of the last failed attempt to publish the records.
     pub error: Option<String>,
@@ -68,7 +69,7 @@ pub struct HostNameHistory {
     pub live: BTreeSet<DomainName>,
     /// Names that have left the configuration, each with the last time at which the name was known to be in use.
     pub earlier: BTreeMap<DomainName, Timestamp>,
-    /// When the last MTA-STS policy that lacked one of the live host names expires from the caches of senders.
+    /// Until when other servers may have cached an older MTA-STS policy, which lacks one of the current host names.
     pub earlier_mx_until: Timestamp,
 }
 
@@ -81,6 +82,6 @@ pub struct OwnRecord {
     pub kind: String,
     /// The record's value as in a zone file, but a TXT value has no quotes.
     pub value: String,
-    /// Since when the record is no longer needed. The record of a key stays published for a while after this time.
+    /// Since when the record is no longer needed. The record of a DKIM key stays published for a while after this time.
     pub unneeded_since: Option<Timestamp>,
 }

@@ -31,7 +31,8 @@ fn lost_legal_holds_marker_key() -> Key {
     Key::new(Keyspace::Meta, b"may lack holds".to_vec())
 }
 
-/// Writes the markers into a new store that tell [`Store::finish_salvage`] what it has to do.
+/// Postpones the repair of salvaged records that are encrypted: writes marker records into the new store that tell
+/// [`Store::finish_salvage`] what to do once the encryption key is available.
 pub(super) fn postpone_repair(
     from: &Path,
     store: &mut NewStore,
@@ -77,7 +78,8 @@ impl Store {
             return Ok(None);
         }
 
-        // Delete the derived records that an interrupted attempt may have left.
+        // Delete the indexes and counters that an interrupted earlier repair may have left, because the repair computes them
+        // again.
         let view = self.snapshot();
         for key in Keyspace::with_tables().flat_map(|space| view.keys(KeyRange::all(space))) {
             let key = key?;

@@ -1,4 +1,5 @@
-//! The key file `root-key` in the data directory of a store with encrypted records: a copy of the wrapped root key.
+//! The key file `root-key` in the data directory of a store with encrypted records. The file has a wrapped (encrypted) copy of
+//! the root key, which protects all other encryption keys.
 //!
 //! A member of a cluster needs the root key before it can reach the other members, even when its store is damaged. A member
 //! also cannot change its store alone, so a [recovery](recover) wraps the key in this file, for this node only. All functions
@@ -109,14 +110,15 @@ fn updated(old: &KeyFile, store: KeyRecords<'_>) -> Result<KeyFile, StoreError> 
         }
     }
 
-    // After the master key has been rotated, no earlier master key may open the file, so drop the entry of a recovery.
+    // The master key has been rotated, and no earlier master key may open the key file any more. So drop the copy of the root key
+    // that an earlier `encryption recover` has wrapped.
     if new.0.get(&entry_key(MASTER)) != old.0.get(&entry_key(MASTER)) {
         new.0.remove(&entry_key(RECOVERED_ENTRY_NAME));
     }
     Ok(new)
 }
 
-/// Makes the sealer of a data directory from its key file alone, without opening the store.
+/// Makes the cipher (`Sealer`) for the records of a data directory from its key file alone, without opening the store.
 pub fn sealer(dir: &Path, master: Option<&MasterKeySource>) -> Result<Sealer, EncryptionError> {
     read(dir)?.root(keyring::master_key(master)?).map(Sealer::new)
 }

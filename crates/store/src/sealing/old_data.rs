@@ -25,11 +25,11 @@ use crate::{
     store::Store,
 };
 
-/// The bytes that one step reads. Deliveries wait while the committer rewrites that much data.
+/// How many bytes of old data one step of the encryption pass reads. Deliveries wait while the committer rewrites that much data.
 const STEP_BYTES: u64 = 1 << 20;
 /// The bytes that each record counts towards `STEP_BYTES`, in addition to its value.
 const RECORD_OVERHEAD_BYTES: u64 = 512;
-/// A step is refused unless the disk has room for this many bytes of new mail.
+/// A step of encrypting old data is refused unless the disk has room for this many bytes of new mail.
 const MIN_FREE_DISK_BYTES_FOR_STEP: u64 = 64 << 20;
 
 /// Why a step of encrypting old data has failed. The step can be repeated.

@@ -29,7 +29,7 @@ pub enum KeyHome {
 }
 
 impl KeyHome {
-    /// The keyspaces that contain keys whose home is [`Self::AnyShard`].
+    /// The keyspaces that contain keys which may be stored in any shard; see [`Self::AnyShard`].
     pub const SPACES_OF_ANY_SHARD: [Keyspace; 2] = [Keyspace::Blob, Keyspace::Once];
 
     /// The shard in which to look for `key`.
@@ -46,8 +46,8 @@ impl KeyHome {
         }
     }
 
-    /// The shard to which a write goes. A row of the [`object_lists`] goes to the shard of its object's tenant, whose commands
-    /// later remove the row.
+    /// The shard to which a write goes. A row in the lists of pending and unused S3 objects ([`object_lists`]) goes to the shard
+    /// of its object's tenant, whose commands later remove the row.
     #[must_use]
     pub fn of_write((key, value): &Write) -> Self {
         let is_listed = PENDING_OBJECTS.has(key) || UNUSED_OBJECTS.has(key);

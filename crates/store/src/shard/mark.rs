@@ -1,4 +1,5 @@
-//! A sequence mark for each shard, in the folder `marks` of the data directory.
+//! A file for each shard, in the folder `marks` of the data directory, with the highest sequence number that this node has seen
+//! in the shard. These files ("marks") reveal that a shard has lost commands.
 //!
 //! The file `mark` has the sum of the commands of all shards, which cannot be checked while one shard is down. With a file for
 //! each shard, a node that starts during such an outage can check each shard separately.
@@ -15,7 +16,7 @@ use crate::{
 /// The number of commands that this node has seen committed in one shard.
 #[derive(Debug, Default)]
 pub struct ShardMark {
-    /// The open mark file; `None` for a store without a data directory.
+    /// The open file in which the shard's sequence number is saved; `None` for a store without a data directory.
     file: Option<Mark>,
     sequence: u64,
 }
@@ -41,7 +42,7 @@ impl ShardMark {
 }
 
 impl ShardLink {
-    /// Opens or creates the sequence mark of the named shard. Blocks.
+    /// Opens or creates the file in which this node saves the highest sequence number seen in the named shard. Blocks.
     pub fn open_mark(&self, shard: &str) -> io::Result<ShardMark> {
         let Some(data) = &self.0.keyring.dir else {
             return Ok(ShardMark::default());

@@ -14,8 +14,8 @@ use crate::{
 /// The free bytes that [`Store::scrub`] needs, because it fills a journal with dummy values.
 const SCRUB_BYTES: u64 = 192 << 20;
 
-/// The marker file that says that [`Store::scrub`] has finished. It is in the engine's folder, so that it vanishes when a node
-/// replaces its store.
+/// The marker file that says that [`Store::scrub`] has erased all old plain-text data. It is in the engine's folder, so that it
+/// vanishes when a node replaces its store.
 const SCRUBBED_MARKER_FILE: &str = "store/scrubbed";
 
 impl Store {
@@ -39,8 +39,8 @@ impl Store {
         view.keyring.check(&|key| view.get(key))
     }
 
-    /// The sealer that encrypts the records of this store, and files beside it; `None` if the store does not encrypt its
-    /// records.
+    /// Returns the cipher that encrypts the records of this store, and other files in its data directory; `None` if the store
+    /// does not encrypt its records.
     ///
     /// # Errors
     /// Fails if the store is locked because its master key is missing or wrong. The store must not serve clients then. After
@@ -54,7 +54,7 @@ impl Store {
         key_file::update(self.core())
     }
 
-    /// Whether [`Self::scrub`] has finished on this node.
+    /// Whether [`Self::scrub`] has finished erasing the plain-text copies of old data from this node's files.
     #[must_use]
     pub fn is_scrubbed(&self) -> bool {
         self.core()

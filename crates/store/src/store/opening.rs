@@ -198,7 +198,8 @@ impl Store {
 
         let thread = std::thread::Builder::new().name("committer".to_owned());
         let committer = Mutex::new(if is_replica {
-            // A replica refuses commands until the cluster or the committers of its shards take over the queue.
+            // A store without its own committer thread refuses commands at first. It accepts them once the cluster's replicated
+            // log, or the committers of its shards, begin to read the queue.
             core.queue.refuse(&ProposeError::Overloaded);
             None
         } else {

@@ -21,7 +21,8 @@ impl Store {
     /// wait for commands that are under way. Blocks.
     pub fn committed_outcome(&self, tenant: TenantId, id: CommandId) -> Result<Option<Outcome>, ReadError> {
         let view = self.snapshot().skip_unavailable();
-        // Read the tenant's record only to fail if the view leaves out the tenant's own shard.
+        // The tenant's record is not needed. Reading it makes this function fail if the tenant's own shard is down, instead of
+        // wrongly reporting that there is no outcome.
         crate::read::directory::tenant(&view, tenant)?;
         record(&view, &once::result(id))
     }

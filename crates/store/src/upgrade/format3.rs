@@ -79,8 +79,8 @@ impl OldAccountState {
     }
 }
 
-/// A mailbox as the first builds of format 3 wrote it. Later builds wrote the current record, which cannot be mistaken for this
-/// type: its time of creation would be read as the length of `rights`.
+/// A mailbox record as the first builds of store format 3 wrote it. Later builds of that format wrote the current record. The
+/// current record cannot be decoded as this type by mistake, because its creation time would be read as the length of `rights`.
 #[derive(Serialize, Deserialize)]
 pub(super) struct OldMailbox {
     name: MailboxName,
@@ -302,8 +302,8 @@ impl From<OldTrailEvent> for TrailEvent {
                     mailbox,
                     uid_validity,
                     uid,
-                    // Format 3 kept the MODSEQ in another record. It is needed only for a retried command, and no command is
-                    // retried across an upgrade.
+                    // Format 3 stored the MODSEQ of an append in another record, so a default is used here. The MODSEQ is needed
+                    // only for a retried command, and no command is retried across an upgrade.
                     modseq: ModSeq::default(),
                 },
                 parsed,

@@ -31,8 +31,8 @@ impl StoreCheck<'_> {
         self.check_table(&COLLECTION_LISTS, |check, key, tenant, account, row| {
             let own = row.own.into_iter().map(|id| (account, id));
             for (owner, id) in own.chain(row.shared) {
-                // Two leftovers are normal: a deleted collection in the list of a grantee, and a deleted grantee in the shares
-                // of a collection.
+                // Two inconsistencies are normal and are not reported: a deleted collection may still be listed by an account
+                // that it was shared with, and a deleted account may still be listed among a collection's shares.
                 let collection = MailboxKey::new(tenant, owner, id).collection();
                 if owner == account || check.view.has(&collection)? {
                     check.add(LISTS_LABEL, &collection, &account, -1);

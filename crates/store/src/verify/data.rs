@@ -16,7 +16,8 @@ use crate::{
     view::View,
 };
 
-/// The bytes that a message counts towards the size of a step if its data is in the S3 bucket, and is therefore not read.
+/// The size in bytes that is assumed for a message whose data is in the S3 bucket, and is therefore not read. It counts towards
+/// the amount of work in one step of the check.
 const OBJECT_RECORD_OCTETS: u64 = 512;
 
 /// The result of one step in a check of message data.
@@ -26,8 +27,8 @@ pub struct MessageStep {
     pub messages: u64,
     /// The total size of the messages that the step has read, in bytes.
     pub octets: u64,
-    /// The number of messages that cannot be decrypted at the moment. They are no findings, because their chunks have correct
-    /// checksums.
+    /// The number of messages that cannot be decrypted at the moment. They are not reported as problems, because their chunks
+    /// have correct checksums.
     pub locked: u64,
     /// The key after which the next step continues; `None` when the check is complete.
     pub next: Option<Vec<u8>>,

@@ -15,8 +15,8 @@ use crate::{
 };
 
 impl StoreCheck<'_> {
-    /// Reports a domain whose name is claimed by another tenant. An unreadable claim is skipped here, and reported when its own
-    /// table is checked.
+    /// Reports a domain whose name is reserved for another tenant. If the record of the reservation (the "claim") is unreadable,
+    /// it is skipped here, and reported when its own table is checked.
     fn check_domain_claim(&mut self, key: &Key, tenant: TenantId, name: &DomainName) {
         let Ok(Some(Claim { tenant: holder })) = undamaged(self.view, &directory::domain_name(name)) else {
             return;

@@ -188,8 +188,8 @@ impl StoreCheck<'_> {
             self.count("entries of the index of changed messages", &entry, 1);
         }
 
-        // The MODSEQ at append normally grows with the UID. The exception is a mirrored mailbox, which may add a message with a
-        // lower UID, and then raises `vanished_floor` to that message's MODSEQ.
+        // The MODSEQ at append normally grows with the UID. The exception is a mailbox that is being migrated from another
+        // server, which may add a message with a lower UID, and then raises `vanished_floor` to that message's MODSEQ.
         let was_placed = owner
             .state
             .is_none_or(|state| owner.newest <= state.vanished_floor);

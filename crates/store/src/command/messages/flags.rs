@@ -69,7 +69,8 @@ impl ChangeOwnFlags {
 }
 
 impl ChangeFlags {
-    /// Wraps the change in a command: [`ChangeOwnFlags`] for a `reader` with a private `\Seen` flag, or else [`ChangeFlags`].
+    /// Wraps this flag change in a command. `reader` is the user of a shared mailbox who has a private `\Seen` flag, which needs
+    /// [`ChangeOwnFlags`]; with `None` the command is [`ChangeFlags`].
     #[must_use]
     pub fn by(self, reader: Option<AccountId>) -> Command {
         match reader {
@@ -82,8 +83,8 @@ impl ChangeFlags {
         self.apply_for(None, tx)
     }
 
-    /// Changes the flags. `own` holds the private `\Seen` flags of the user, if that user has any. A change of only the private
-    /// `\Seen` also assigns a new MODSEQ, because that is how the user's other clients find the change.
+    /// Applies the flag change to the messages. `own` holds the private `\Seen` flags of the user, if that user has any. A change
+    /// of only the private `\Seen` also assigns a new MODSEQ, because that is how the user's other clients find the change.
     fn apply_for(
         &self,
         mut own: Option<&mut OwnSeen>,
@@ -140,7 +141,8 @@ impl ChangeFlags {
             outcome.changed.push(uid);
         }
 
-        // JMAP hides messages with `\Deleted`, and needs a record of the MODSEQ until which each changed message had that flag.
+        // JMAP hides messages that have the flag `\Deleted`. So record which of the changed messages had that flag until now, so
+        // that JMAP can tell during which MODSEQs they were hidden.
         if !deleted.is_empty() {
             mailbox.vanished = mailbox.vanished.saturating_add(1);
             let record = Vanished {

@@ -20,10 +20,11 @@ use crate::{
     key::Keyspace,
 };
 
-/// The most rotation requests allowed in the worker's queue, which has 1,000 slots.
+/// The most requests to rotate a full memtable that may wait in the queue of fjall's worker thread. The queue has 1,000 slots,
+/// and the worker deadlocks if it fills up.
 const MAX_ROTATION_REQUESTS: usize = 512;
-/// With this many requests, or an oversized memtable, the worker is assumed to be busy, and the writer itself seals full
-/// memtables.
+/// With this many queued requests to rotate a memtable, or with an oversized memtable, fjall's worker thread is assumed to be
+/// busy. The writer then rotates (seals) full memtables itself.
 const BUSY_WORKER_ROTATION_REQUESTS: usize = 64;
 /// How many sealed memtables a keyspace may have. With four, fjall would make writers sleep.
 const MAX_SEALED_MEMTABLES: usize = 2;
@@ -34,7 +35,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// A writer that waits longer than this logs a warning.
 const LONG_WAIT: Duration = Duration::from_secs(1);
 
-/// Counts the rotation requests that may be in the queue of fjall's worker thread.
+/// Makes writers wait before the queue of fjall's worker thread is full. It counts the requests to rotate a memtable that may be
+/// in that queue.
 #[derive(Debug, Default)]
 pub(super) struct Backpressure {
     requests: AtomicUsize,
@@ -77,7 +79,8 @@ impl Backpressure {
         Ok(true)
     }
 
-    /// Counts the rotation requests that the batch just written may have caused: one for each full memtable.
+    /// Updates the count of memtable rotation requests in the queue of fjall's worker thread. Call this after each written batch,
+    /// which may have caused one request for each full memtable.
     pub(super) fn count_rotation_requests(&self, keyspaces: &Keyspaces) {
         let full = Keyspace::ALL
             .iter()
@@ -102,8 +105,8 @@ impl Backpressure {
             }
         }
 
-        // Flushes are queued behind the requests that cause them. If no flush is left and no memtable is full, the worker has
-        // read all requests.
+        // The worker queues each flush behind the rotation requests that cause it. So if no flush is left and no memtable is
+        // full, the worker has handled all rotation requests.
         let full = Keyspace::ALL.iter().any(|&space| keyspaces.is_full(space));
         if !full && database.outstanding_flushes() == 0 {
             self.requests.store(0, Release);

@@ -108,7 +108,8 @@ pub(crate) fn read_journals(
     journal::salvage(dir, each, lost)
 }
 
-/// The paths of a keyspace's tables: the tables in its current version file or, if that is unreadable, all files in its folder.
+/// Lists the paths of a keyspace's table files (SSTables). They are taken from the keyspace's manifest (its current version file)
+/// or, if that is unreadable, from a listing of the folder.
 fn find_tables(dir: &Path, lost: &dyn Fn(String)) -> Vec<PathBuf> {
     let folder = dir.join("tables");
     let listed = read_table_list(dir).or_else(|error| {

@@ -68,7 +68,8 @@ impl Headroom {
             return true;
         }
 
-        // Measuring the low free space makes the store refuse new mail, which leaves the remaining headroom for deletions.
+        // The disk is full, so measure the free space now. The store then refuses new mail, which leaves the rest of the
+        // journal's preallocated space for deletions.
         gauge.measure();
         false
     }

@@ -39,7 +39,7 @@ const MAX_BATCH_NUMBER_GAP: u64 = 1 << 31;
 /// No real store reaches this batch number, so a higher number means damage. At twice this number, fjall panics on every write.
 const MAX_BATCH_NUMBER: u64 = 1 << 62;
 
-/// The file name for the copy of a torn journal that [`Journals::repair`] keeps.
+/// The file name under which [`Journals::repair`] keeps a copy of a journal before it cuts off a partly written ("torn") end.
 const TORN_JOURNAL_FILE: &str = "torn-journal";
 
 /// One atomic batch of changes, as parsed from a journal.
@@ -182,8 +182,9 @@ impl Journals {
             while let Some(batch) = Batch::take(&mut rest) {
                 let at = octets.len() - rest.len();
 
-                // After a batch with commands, the committer writes nothing until that batch is synced. So the existence of
-                // this batch proves the sync. A replica gives no such proof, because it syncs many batches at once.
+                // The committer syncs each batch with commands before it writes another batch. So finding this batch proves that
+                // the journal was synced up to the end of the previous batch with commands. The batches of a cluster replica
+                // prove nothing, because a replica syncs many batches at once.
                 synced = commands;
                 let is_replicated = batch.items.iter().any(|item| item.key == sequence::APPLIED_KEY);
                 if batch.command().is_some() && !is_replicated {
@@ -214,7 +215,8 @@ impl Journals {
         self.all.is_empty()
     }
 
-    /// Cuts off the torn part of each journal, so that fjall finds only intact batches, and makes those batches durable.
+    /// Cuts off the partly written ("torn") end of each journal, so that fjall finds only intact batches, and makes those batches
+    /// durable.
     ///
     /// If no intact command precedes the torn part, only the opened engine can tell whether that part was durable. In case it
     /// was, a copy of the journal is kept for salvage, until [`remove_copy`].
@@ -233,7 +235,8 @@ impl Journals {
         self.all.iter().map(Journal::torn_octets).sum()
     }
 
-    /// Records that the torn data found so far is damage, because later writes prove that the data had been synced.
+    /// Records that the incomplete ("torn") data found so far is real damage and not the result of a crash, because later writes
+    /// prove that the data had been synced.
     fn mark_torn_as_damage(&mut self) {
         let torn = self.all.iter().find(|journal| journal.torn_octets() > 0);
         self.damage = torn.map(|Journal { path, intact, .. }| {

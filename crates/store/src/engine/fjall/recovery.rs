@@ -67,7 +67,7 @@ struct Current {
     /// `None` while the database is closed.
     engine: Option<Arc<FjallEngine>>,
     trees: Arc<Trees>,
-    /// The compactions of earlier openings of the database, which have been closed since.
+    /// The compaction statistics from before the database was last closed and reopened, so that the totals do not restart at 0.
     compactions: Compactions,
 }
 
@@ -78,8 +78,8 @@ struct Writer {
     next_opening: Instant,
     last_failure: Instant,
     unexplained_failures: u32,
-    /// The free bytes with which fjall's worker was last started on a nearly full disk. The next attempt waits for twice as
-    /// much.
+    /// The free disk space, in bytes, at the last attempt to start fjall's worker thread on a nearly full disk. The next attempt
+    /// waits until twice as much is free.
     tried_with: u64,
     fatal: Option<StoreError>,
 }
@@ -347,8 +347,8 @@ impl Shared {
             return Err(StoreError::Full);
         }
 
-        // Delete the files that compactions have replaced now. The old trees would delete them when dropped, and by then new
-        // files may have the same names.
+        // Delete now the files that compactions have made obsolete. Otherwise the old LSM trees would delete them when they are
+        // dropped, and by then the reopened database may have new files with the same names.
         let old = Arc::clone(&self.current.read().trees);
         old.delete_replaced_files()
             .map_err(|error| writer.give_up(error))?;

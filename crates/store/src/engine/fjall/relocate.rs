@@ -1,8 +1,9 @@
 //! Copies the live values out of value files that hold much garbage, so that the next compaction can delete the files.
 //!
 //! fjall can do this itself, but then any compaction copies the live part of all such files before it deletes the first file.
-//! With less free space than that, the process ends, and the next start runs the same compaction again. So fjall's own copying
-//! is turned off ([`VALUE_FILE_STALENESS_THRESHOLD`](super::VALUE_FILE_STALENESS_THRESHOLD)), and a compaction filter copies only as much as there is space for.
+//! With less free space than that, the process ends, and the next start runs the same compaction again. So fjall's own copying is
+//! turned off ([`VALUE_FILE_STALENESS_THRESHOLD`](super::VALUE_FILE_STALENESS_THRESHOLD)), and a compaction filter copies only as
+//! much as there is space for.
 
 use std::{collections::HashSet, fs};
 
@@ -17,7 +18,8 @@ use lsm_tree::blob_tree::FragmentationMap;
 use super::{files, no_room_error};
 use crate::{engine::StoreError, key::Keyspace};
 
-/// A value file is emptied when at least 1/`MIN_GARBAGE_DIVISOR` of its bytes is garbage.
+/// A value file (which stores large values) is rewritten when at least 1/`MIN_GARBAGE_DIVISOR` of its bytes belongs to deleted
+/// values.
 const MIN_GARBAGE_DIVISOR: u64 = 4;
 
 /// The most bytes that one compaction copies. That takes some seconds, during which flushes wait. A value file has at most 64
@@ -28,7 +30,8 @@ pub(super) const MAX_COPIED_OCTETS: u64 = 256 << 20;
 #[derive(Default)]
 pub(super) struct Relocation {
     next: Mutex<Option<ValueFilesToEmpty>>,
-    /// Files that were emptied but still exist, because a snapshot needs them.
+    /// The numbers of the value files whose live values were copied out already, but which still exist because a snapshot needs
+    /// them.
     emptied: Mutex<HashSet<u64>>,
 }
 
@@ -90,7 +93,8 @@ impl Relocation {
         *self.next.lock() = Some(ValueFilesToEmpty { tree, files });
     }
 
-    /// Called after the compaction that [`Self::begin`] prepared. If the compaction succeeded, its files are not chosen again.
+    /// Ends the emptying of value files that [`Self::begin`] prepared; call this after the compaction. If the compaction
+    /// succeeded, these files are not chosen again.
     pub(super) fn end(&self, files: HashSet<u64>, is_done: bool) {
         *self.next.lock() = None;
         if is_done {

@@ -14,7 +14,8 @@ use crate::{
     key::Keyspace,
 };
 
-/// The most filler values written to force a new journal. Together they are larger than a journal.
+/// The most dummy values that are written to fill the current journal, which forces fjall to begin a new one. Together they are
+/// larger than a journal.
 const MAX_FILLER_VALUES: usize = 80;
 /// The longest pause between two checks whether old snapshots are gone. The snapshot of a backup can last for hours.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
@@ -118,7 +119,7 @@ impl FjallEngine {
         files: &HashSet<u64>,
         room: u64,
     ) -> Result<HashSet<u64>, StoreError> {
-        // `replace_files` compacts twice, so each compaction may use only half of the room.
+        // `replace_files` compacts twice, so each compaction may use only half of the free space in `room`.
         let room = self.keyspaces.room_beside_tables(space, room / 2)?;
         let version = self.keyspaces.of(space).tree.current_version();
 

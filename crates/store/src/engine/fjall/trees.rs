@@ -20,7 +20,8 @@ use crate::{
 pub(super) struct Trees {
     /// One tree for each keyspace, in the order of [`Keyspace::ALL`].
     all: Vec<AnyTree>,
-    /// Keeps the next opening of the database from deleting the files that these trees still read.
+    /// Set when the database has been reopened. Holds references that keep the reopened database from deleting files which these
+    /// old trees still read.
     successor: OnceLock<Box<dyn Any + Send + Sync>>,
 }
 
@@ -99,8 +100,8 @@ impl Trees {
         Ok(())
     }
 
-    /// Keeps the files with which `next` has just been opened, for as long as `self` has readers. Those readers then count as
-    /// readers of `next` too.
+    /// Keeps the reopened database, whose trees are `next`, from deleting the files that it was opened with, for as long as these
+    /// old trees have readers. Those readers then count as readers of `next` too.
     pub(super) fn keep_files_of(&self, next: &Arc<Self>) {
         let first_version = |tree: &AnyTree| tree.get_version_history_lock().get_version_for_snapshot(0);
         let versions: Vec<_> = next.all.iter().map(first_version).collect();

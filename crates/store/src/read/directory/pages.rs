@@ -27,7 +27,7 @@ pub struct DirectoryPage {
     pub access_keys: Vec<Key>,
     /// The keys of all records in this page, including damaged records, in order.
     pub keys: Vec<Key>,
-    /// How many parts of the directory are unreadable, counted as in [`everything`](super::everything).
+    /// How many key ranges of the directory could not be read, counted as in [`everything`](super::everything).
     pub unreadable: usize,
     /// The position after which the next page begins. `None` on the last page.
     pub next: Option<Vec<u8>>,
@@ -41,8 +41,8 @@ impl DirectoryPage {
         let mut page = Self::default();
         let mut after = after.to_vec();
 
-        // Access histories and members of lists lie between the wanted tables. A scan ends at such a table, and the next scan
-        // begins behind it.
+        // Two large tables that are not wanted here, access histories and mailing list members, lie between the wanted tables. So
+        // a scan ends at such a table, and the next scan begins after it.
         while let Some(start) = find_next_scan_start(tenant, &after) {
             after = start;
             match page.scan(view, tenant, &mut after, limit) {

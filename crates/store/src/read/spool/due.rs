@@ -1,4 +1,5 @@
-//! Reads of the due index: which recipients of a queue are next.
+//! Reads of the due index, which lists the spool's recipients by the time of their next delivery attempt. These reads tell a
+//! delivery queue which recipients are next.
 
 use std::collections::btree_map::Entry;
 
@@ -89,7 +90,7 @@ pub fn due_rows(
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DueCursor(Vec<UnreadRange>);
 
-/// The unread part of the due index for one priority in one partition.
+/// The range of keys that a cursor has yet to read in the index of due recipients, for one priority in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct UnreadRange {
     /// The prefix that all keys of this queue, priority and partition share.
@@ -128,7 +129,7 @@ impl DueCursor {
         }
     }
 
-    /// Reads at most `limit` due recipients and advances the cursor past them. The flag says whether more may be due.
+    /// Reads at most `limit` due recipients and advances the cursor past them. The returned `bool` says whether more may be due.
     pub fn read(
         &mut self,
         view: &View,
@@ -149,7 +150,8 @@ impl DueCursor {
             rows.extend(page.rows.into_iter().map(|(key, _)| DueRow::from(key)));
             if let Some(last) = page.next {
                 rest.from = successor(&last);
-                // The partitions take turns, so that the mail of one node does not hold up the mail of other nodes.
+                // Rotate the list so that the next read begins with another partition (round robin). Each node's mail is in its
+                // own partition, and must not hold up the mail of other nodes.
                 self.0.rotate_left(Priority::ALL.len());
                 return Ok((rows, true));
             }
@@ -232,9 +234,9 @@ pub fn due_messages(
     Ok(found)
 }
 
-/// Returns the partitions in which a tenant has entries in the due index. The result is cached in the view: the search passes
-/// over deleted records, and repeating it for each of 10,000 domains takes minutes, during which the view keeps all new mail in
-/// memory.
+/// Returns the partitions in which a tenant has scheduled recipients. The result is cached in the view, because the search has to
+/// step over deleted records. Repeating it for each of 10,000 domains would take minutes, during which the open view keeps all
+/// new mail in memory.
 fn due_partitions(view: &View, tenant: TenantId) -> Result<Vec<Partition>, StoreError> {
     let mut known = view.due_partitions.lock();
     Ok(match known.entry(tenant) {
