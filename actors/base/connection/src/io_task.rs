@@ -21,23 +21,24 @@ use crate::{
     trace::TraceWriter,
 };
 
-/// The timeout for one turn of the session. It is as long as SMTP clients wait for the reply to a message (RFC 5321 §4.5.3.2.6),
-/// because the store may be slow while it compacts. A crash of the session is noticed at once.
+/// The timeout for one turn of the session, in which it handles one command or one part of a message. It is as long as SMTP clients wait
+/// for the reply to a message (RFC 5321 §4.5.3.2.6), because the store may be slow while it compacts. A crash of the session is noticed
+/// at once.
 const TURN_LIMIT: Duration = Duration::from_secs(10 * 60);
 
-/// How often it is checked during a long turn whether the client is still connected.
+/// How often the I/O task checks whether the client is still connected, while the session is busy with one input (a turn).
 const DISCONNECT_CHECK: Duration = Duration::from_secs(10);
 
-/// The longest time for closing a connection in order.
+/// The timeout for closing a connection gracefully.
 const CLOSE_LIMIT: Duration = Duration::from_secs(5);
 
 /// The connection is closed when the session has crashed this often on the same input.
 const MAX_CRASHES: usize = 2;
 
-/// The most attempts to get one turn from a session, including attempts while the session was not running.
+/// The most attempts to have the session handle one input (a turn), including attempts while the session actor was not running.
 const MAX_ATTEMPTS: usize = 4;
 
-/// Pending output above this many bytes is sent before the next turn.
+/// When more than this many bytes of output are buffered, they are sent before the session handles further input.
 const OUTPUT_HIGH_WATER: usize = 64 << 10;
 
 pub(crate) struct IoTask {
@@ -53,7 +54,7 @@ pub(crate) struct IoTask {
     is_unanswered: bool,
     /// Output that was not sent yet.
     output: Vec<u8>,
-    /// Until when the client must send something, or read our output.
+    /// The deadline by which the client must send more input, or read our output.
     deadline: DeadlineTimer,
     disconnect_check: DeadlineTimer,
     state: Arc<ConnectionState>,
@@ -67,18 +68,18 @@ enum Step {
     Read,
     /// Read more: the unread input is not enough.
     ReadMore,
-    /// Ask the session for a turn.
+    /// Ask the session to handle this input, which is called a turn.
     Turn(Input),
     /// Ask the session for more output.
     Continue,
     End,
 }
 
-/// The outcome of asking the session for a turn. The turn itself is in the [`ConnectionState`].
+/// The outcome of asking the session to handle an input. The session's response, a [`Turn`], is in the [`ConnectionState`].
 enum Asked {
     /// The session may have seen the input. If no finished turn is in the [`ConnectionState`], the session has crashed.
     Reached,
-    /// The session is being restarted, or it is parked, which the next attempt reports at once.
+    /// The session actor is being restarted, or it is parked (given up after too many crashes), which the next attempt reports at once.
     NotRunning,
 }
 
@@ -206,7 +207,7 @@ impl IoTask {
         Step::End
     }
 
-    /// Asks the session for one turn, and retries if the session has crashed.
+    /// Asks the session to handle one input (a turn), and retries if the session has crashed.
     async fn turn(&mut self, input: Input) -> io::Result<Step> {
         let expected = self.trace.as_ref().map(|_| self.state.expects());
         let began = Instant::now();
@@ -215,9 +216,9 @@ impl IoTask {
         for _ in 0..MAX_ATTEMPTS {
             let asked = self.ask(&input).await?;
 
-            // A session may crash after it has finished the turn, but before it has answered.
+            // A session may crash after it has stored its response to the input (the turn), but before it has answered the I/O task.
             if let Some(mut turn) = self.state.take_turn() {
-                // The client's timeout starts only when the reply is sent, so the time spent in the turn is added.
+                // The client's timeout starts only when the reply is sent, so the time spent handling the input is added.
                 turn.deadline += began.elapsed();
                 if let Some((trace, expected)) = self.trace.as_mut().zip(expected) {
                     let consumed = self.unread.get(..turn.consumed).unwrap_or_default();
@@ -267,7 +268,8 @@ impl IoTask {
         }
     }
 
-    /// Drops the input that a turn has consumed, queues its output, and does what it asks for next.
+    /// Carries out the session's response to an input: drops the consumed input, queues the output, and takes the next step that the
+    /// session asks for.
     async fn apply_turn(&mut self, turn: Turn, had_input: bool) -> io::Result<Step> {
         self.unread.advance(turn.consumed.min(self.unread.len()));
         if self.unread.is_empty() {

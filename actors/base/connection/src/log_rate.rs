@@ -24,7 +24,7 @@ impl LogRate {
         }
     }
 
-    /// Counts an event. If the event gets a line, returns the number of events since the previous line, including this event.
+    /// Counts an event. If the event may be logged, returns the number of events since the previous log line, including this event.
     pub(crate) fn admit(&mut self) -> Option<u64> {
         let now = Instant::now();
         if now >= self.period_end {

@@ -22,7 +22,7 @@ const IN_CLEAR: [Mechanism; 5] = [
 pub struct ProtocolInfo {
     /// The actor class of the protocol's sessions. It ends in `_session`, by which the command `who` finds them.
     pub class: &'static str,
-    /// Selects the rules by which traces hide passwords.
+    /// Selects the rules by which protocol traces (such as `trace smtp`) hide passwords.
     pub traced: TracedProtocol,
     /// The last reply, if the session cannot be restarted; a complete line.
     pub session_lost: &'static [u8],
@@ -44,7 +44,7 @@ pub struct ProtocolInfo {
 pub struct SessionSettings<S> {
     /// The settings for clients on other hosts.
     pub remote: Arc<S>,
-    /// For clients on this host, which may be allowed to log in without TLS.
+    /// The settings for clients on this host, which may be allowed to log in without TLS.
     pub loopback: Arc<S>,
     /// The `remote` and `loopback` settings without the SCRAM mechanisms.
     without_scram: [Arc<S>; 2],
@@ -66,7 +66,7 @@ impl<S> SessionSettings<S> {
         }
     }
 
-    /// The settings for a client, with the mechanisms that work for all accounts.
+    /// The session settings for a client. SCRAM is among their SASL mechanisms only if it works for all accounts.
     #[must_use]
     pub fn for_client(&self, peer: IpAddr, directory: &Directory) -> Arc<S> {
         if directory.snapshot().allows_scram() {
@@ -80,7 +80,7 @@ impl<S> SessionSettings<S> {
         })
     }
 
-    /// The settings for a client.
+    /// The session settings for a client: `loopback` if the client is on this host, and otherwise `remote`.
     #[must_use]
     pub fn for_peer(&self, peer: IpAddr) -> Arc<S> {
         match peer.to_canonical().is_loopback() {

@@ -29,7 +29,7 @@ use tokio::time::Instant;
 
 use crate::ConnectionState;
 
-/// What log-ins need, for all connections of a listener.
+/// The services that verify and record logins, shared by all connections of a listener.
 #[derive(Clone)]
 pub struct Logins {
     /// Verifies passwords.
@@ -115,7 +115,7 @@ impl Logins {
     }
 }
 
-/// The log-ins of one connection.
+/// Runs the SASL exchanges and other logins of one connection.
 pub struct Sasl {
     /// The address of the client. It differs from that of the connection after XCLIENT.
     pub peer: SocketAddr,
@@ -166,7 +166,7 @@ impl Sasl {
     /// Answers a step of a log-in.
     pub async fn step(&mut self, request: LoginRequest) -> LoginStep {
         let started = Instant::now();
-        // Boxed, so that the answer's future does not enlarge the future of every turn.
+        // Boxed, so that this future does not enlarge the future in which the session handles each command.
         let answer = Box::pin(self.answer(request)).await;
         self.count(answer, started)
     }
@@ -487,7 +487,7 @@ impl Sasl {
             return self.defer(name, mechanism, "the credential is of no account");
         };
 
-        // Release an earlier login first: ManageSieve can log in again, and a restarted session repeats its turn.
+        // Release an earlier login first: ManageSieve can log in again, and a restarted session handles its last command again.
         self.connection.set_login(None);
         // Without a tenant the account was just deleted, which ends the session.
         if let Some(tenant) = self.logins.directory.snapshot().tenant(account) {

@@ -1,4 +1,5 @@
-//! The session actor of a connection. It runs the turns of a [`Session`], and stores a checkpoint after each.
+//! The session actor of a connection. It passes each input to the [`Session`], which is called a turn, and stores a checkpoint after each
+//! turn.
 //!
 //! Supervised by `/listeners/<name>/connections`; the actor ends with the I/O task of its connection. If the actor dies, the I/O
 //! task keeps the connection and repeats the input of the unfinished turn.
@@ -19,7 +20,7 @@ use crate::{
 
 /// The server side of a protocol on one connection.
 pub trait Session: Send + 'static {
-    /// What all sessions of a listener share.
+    /// The settings and services that all sessions of a listener share.
     type Parts: Send + Sync + 'static;
 
     /// The constants of the protocol.
@@ -35,25 +36,25 @@ pub trait Session: Send + 'static {
         input: Input,
     ) -> impl Future<Output = Result<Turn, ActorError>> + Send;
 
-    /// A copy of the state between two turns.
+    /// A copy of the protocol state between two inputs. A crashed session is restarted from this copy.
     fn checkpoint(&self) -> Box<dyn Checkpoint>;
 
     /// Describes the session for administrators.
     fn inspect(&self) -> Inspection;
 }
 
-/// The actor context that a session can use during a turn, for example to read the current settings.
+/// The actor context that a session can use while it handles an input, for example to read the current settings.
 pub type SessionContext = Context<TurnRequest>;
 
-/// The actor that runs the turns of one [`Session`].
+/// The actor that passes the inputs of a connection to its [`Session`], one at a time.
 pub struct SessionActor<S>(PhantomData<fn() -> S>);
 
 /// The state of a session actor. A restart keeps `parts` and `connection`, and loses `session`.
 pub struct State<S: Session> {
     parts: Arc<S::Parts>,
     connection: Arc<ConnectionState>,
-    /// `None` until the first turn, which follows the handshake of implicit TLS. Boxed, because the task of an actor reserves
-    /// memory for several copies of its state.
+    /// The protocol state; `None` until the first input, which follows the handshake of implicit TLS. Boxed, because the task of an actor
+    /// reserves memory for several copies of its state.
     session: Option<Box<S>>,
 }
 
@@ -87,7 +88,7 @@ impl<S: Session> Actor for SessionActor<S> {
         let connection = Arc::clone(&state.connection);
         let session = state.session();
 
-        // A turn that was finished just before a crash is not run again.
+        // If the session finished handling an input (a turn) just before it crashed, that input is not handled again.
         if connection.begin_turn() {
             let turn = session.turn(ctx, request.input).await?;
             connection.finish_turn(turn, session.checkpoint());
@@ -120,7 +121,7 @@ impl<S: Session> Actor for SessionActor<S> {
 
 /// Starts the connections of a listener.
 pub struct ConnectionStarter<S: Session> {
-    /// What all sessions of the listener share.
+    /// The settings and services that all sessions of the listener share.
     pub parts: Arc<S::Parts>,
     /// The supervisor of the sessions, with the connection limit of the listener.
     pub connections: Dynamic<SessionActor<S>>,

@@ -49,9 +49,9 @@ pub struct ConnectionState {
 #[derive(Default)]
 struct Turns {
     checkpoint: Option<Box<dyn Checkpoint>>,
-    /// The last turn, until the I/O task has taken it.
+    /// The session's response to the last input, until the I/O task has taken that response.
     finished: Option<Turn>,
-    /// Whether a turn has begun and not finished.
+    /// Whether the session has begun to handle an input (a turn), and has not finished.
     is_in_turn: bool,
 }
 
@@ -74,7 +74,7 @@ impl ConnectionState {
         }
     }
 
-    /// The checkpoint that the session has made after its last turn; `None` before the first.
+    /// The copy of its protocol state that the session has made after its last input; `None` before the first input.
     #[must_use]
     pub fn checkpoint<C: Checkpoint + Clone>(&self) -> Option<C> {
         let turns = self.turns();
@@ -102,8 +102,8 @@ impl ConnectionState {
         }
     }
 
-    /// The session begins a turn. Returns `false` if the I/O task has not taken the last one yet: that turn is the
-    /// answer to this request, too, because it may have consumed the same input.
+    /// Records that the session begins to handle an input (a turn). Returns `false` if the I/O task has not taken the previous [`Turn`]
+    /// yet. That turn then answers this request, too, because it may have consumed the same input.
     pub(crate) fn begin_turn(&self) -> bool {
         let mut turns = self.turns();
         turns.is_in_turn = turns.finished.is_none();
@@ -118,7 +118,7 @@ impl ConnectionState {
         };
     }
 
-    /// Whether the previous session actor crashed during a turn. A restarted session then gets the input of that turn again.
+    /// Whether the previous session actor crashed while it handled an input. A restarted session then gets that input again.
     #[must_use]
     pub fn is_interrupted(&self) -> bool {
         self.turns().is_in_turn
@@ -149,7 +149,7 @@ impl ConnectionState {
         self.drain.notified().await;
     }
 
-    /// Takes the last finished turn; `None` if it has been taken already.
+    /// Takes the session's response to the last input; `None` if the response has been taken already.
     pub(crate) fn take_turn(&self) -> Option<Turn> {
         self.turns().finished.take()
     }

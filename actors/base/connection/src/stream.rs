@@ -42,7 +42,8 @@ const UNACKNOWLEDGED_LIMIT: Duration = Duration::from_secs(240);
 /// When the options of the socket cannot be set.
 pub fn keep_alive(socket: &TcpStream) -> io::Result<()> {
     let socket = SockRef::from(socket);
-    // Unix sockets need no keepalive. They carry the clients of an edge and of sendmail, and their other end is on this machine.
+    // Unix sockets need no keepalive. They carry the clients of an edge (a rented server that relays connections) and of sendmail, and
+    // their other end is on this machine.
     if socket.local_addr()?.is_unix() {
         return Ok(());
     }

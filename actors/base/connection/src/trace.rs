@@ -71,7 +71,7 @@ pub struct SessionTraces(Arc<Traces>);
 
 #[derive(Default)]
 struct Traces {
-    /// The length of the list, so that new connections need no lock.
+    /// The number of running traces in `list`. New connections read this number, so that they need no lock.
     count: AtomicUsize,
     list: Mutex<Vec<RunningTrace>>,
 }
@@ -151,7 +151,7 @@ impl SessionTraces {
         })
     }
 
-    /// The list without traces that have ended.
+    /// Locks the list of traces, and removes the traces that have ended.
     fn running(&self) -> MutexGuard<'_, Vec<RunningTrace>> {
         let mut traces = self.0.list.lock();
         traces.retain(|trace| !trace.lines.is_closed());
@@ -172,7 +172,7 @@ impl TraceReader {
         self.lines.recv().await
     }
 
-    /// Lines dropped since the last call.
+    /// The number of trace lines that were dropped since the last call, because the reader was too slow.
     #[must_use]
     pub fn dropped(&self) -> u64 {
         self.dropped.swap(0, Relaxed)
@@ -186,7 +186,7 @@ pub(crate) struct TraceWriter {
     peer: SocketAddr,
     clock: Clock,
     traces: Vec<RunningTrace>,
-    /// Bytes of message data since the last line.
+    /// The bytes of message data that were received since the last trace line.
     data: u64,
     framing: imap::ImapFraming,
 }

@@ -17,7 +17,7 @@ pub enum Input {
     Continue,
     /// The TLS handshake that the session asked for has succeeded.
     Secured,
-    /// The deadline of the last turn has passed.
+    /// The client has sent nothing before the deadline that the session set in its last [`Turn`].
     Timeout,
     /// Something has changed that the session watches. The client may be in the middle of a command.
     Wake,
@@ -27,11 +27,11 @@ pub enum Input {
     Gone,
 }
 
-/// Asks a session for one turn.
+/// Asks a session to handle one input, which is called a turn.
 pub struct TurnRequest {
     /// What has happened.
     pub(crate) input: Input,
-    /// Answered when the turn is in the state of the connection.
+    /// The session answers here once it has stored the resulting [`Turn`] in the state of the connection.
     pub(crate) reply: Reply<()>,
 }
 
@@ -49,7 +49,7 @@ pub struct Turn {
 }
 
 impl Turn {
-    /// Closes the connection without another word, in the middle of a reply.
+    /// A response that closes the connection at once without any further output, even in the middle of a reply.
     #[must_use]
     pub const fn hang_up(now: Tick) -> Self {
         Self {
@@ -61,7 +61,7 @@ impl Turn {
     }
 }
 
-/// What the I/O task does after a turn.
+/// What the I/O task does after the session has handled an input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     /// Handle the remaining input, or read more.
@@ -76,7 +76,7 @@ pub enum Next {
     Close,
 }
 
-/// A copy of the protocol state after a turn, from which a crashed session is restarted.
+/// A copy of the protocol state after an input was handled, from which a crashed session is restarted.
 pub trait Checkpoint: Any + Send {
     /// Whether the session can do anything with `input`: it has a complete line, a line that is too long, or message
     /// data.

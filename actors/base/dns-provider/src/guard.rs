@@ -64,8 +64,8 @@ impl DnsProviders<'_> {
         Ok((comparison, served))
     }
 
-    /// Whether the provider computes the answers for a set. A proxied or aliased A, AAAA or CNAME record
-    /// gives the name addresses of both families that no API lists.
+    /// Whether the provider computes the DNS answers for a record set, instead of serving stored values. A proxied or aliased A, AAAA or
+    /// CNAME record gives the name addresses of both families that no API lists.
     async fn has_computed_answers(
         &mut self,
         set: &RecordSet<'_>,
@@ -111,8 +111,8 @@ impl DnsProviders<'_> {
 
     /// Asks the name servers whether they show the edit. Waits only while a deleted record is still served.
     pub(crate) async fn observe(&mut self, set: &RecordSet<'_>, edit: &Edit, before: &Served) -> Effect {
-        // While the name servers have a deleted record, the next change would take that record for a hidden one. Servers that
-        // never had the record may not serve this zone at all.
+        // Wait until the name servers drop a deleted record. Otherwise the next change would find a record that the API does not list,
+        // and refuse. Servers that never had the record may not serve this zone at all.
         let is_removal_due = edit
             .delete
             .iter()
@@ -150,7 +150,7 @@ impl DnsProviders<'_> {
     }
 }
 
-/// A value of a name server that must be gone after the edit.
+/// The first of a name server's `values` that the edit should have removed.
 fn stale_value<'v>(edit: &Edit, values: &'v [String]) -> Option<&'v String> {
     let result = edit.result();
     values.iter().find(|value| {

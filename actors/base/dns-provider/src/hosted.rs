@@ -43,7 +43,8 @@ pub(crate) fn client(kind: Option<Kind>, secret: &str) -> Result<Option<Box<dyn 
     }))
 }
 
-/// A configured zone may be only a part of the provider's zone, so the provider's zone is the configured zone or one of its parents.
+/// The configured zone and its parent domains. A configured zone may be only a part of the provider's zone, so the provider's zone has
+/// one of these names.
 fn zone_and_parents(zone: &str) -> Vec<&str> {
     let names = successors(Some(zone), |name| Some(name.split_once('.')?.1));
     names.filter(|name| name.contains('.')).collect()

@@ -47,7 +47,7 @@ pub struct DnsProviders<'c> {
     /// The records of the other zones, by name and type.
     sets: HashMap<(String, String), Vec<Listed>>,
     name_servers: NameServers<'c>,
-    /// Name and type of each change that the name servers have not shown.
+    /// The name and type of each changed record set whose change the name servers do not serve yet.
     late: Vec<String>,
     /// Whether a wait for the name servers has timed out. They are then not waited for again.
     has_waited_in_vain: bool,
@@ -135,8 +135,8 @@ impl<'c> DnsProviders<'c> {
         changed
     }
 
-    /// Has the provider hand the zone of a name to its name servers, if the provider needs a separate request for that.
-    /// A kill may have prevented that request.
+    /// Asks the provider to publish the zone of a name to its name servers, if the provider needs a separate request for that. Our
+    /// process may have been killed before it sent that request.
     pub async fn deploy(&mut self, name: &str) -> Result<(), Problem> {
         let set = record_set(self.config, name, "SOA")?;
         limited(self.provider(name)?.deploy(set.zone), "refresh", &set).await
@@ -158,8 +158,8 @@ impl<'c> DnsProviders<'c> {
         if edit.is_empty() {
             return Ok(());
         }
-        // ACME challenges skip the guard: the name servers may still serve the previous challenge, and Cloudflare hides the
-        // challenges of its own certificates.
+        // ACME challenges skip the comparison with the name servers: the name servers may still serve the previous challenge, and
+        // Cloudflare hides the challenges of its own certificates.
         if write::is_challenge(set) {
             return write::apply(self.provider(set.name)?, set, edit).await;
         }

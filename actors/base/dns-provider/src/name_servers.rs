@@ -11,7 +11,7 @@ use crate::{
     spelling::{absolute, from_dns},
 };
 
-/// The values of a set at each name server that has answered.
+/// The values of one record set, as each name server that has answered serves them.
 #[derive(Default)]
 pub(crate) struct Served(pub(crate) Vec<Vec<String>>);
 

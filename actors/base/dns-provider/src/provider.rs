@@ -29,7 +29,7 @@ pub(crate) struct RecordSet<'s> {
 }
 
 impl RecordSet<'_> {
-    /// A record of which the provider tells only the value.
+    /// Makes a record of this record set from a value alone, for a provider that lists nothing else about its records.
     pub(crate) fn record(&self, value: String) -> Listed {
         Listed {
             name: self.name.to_owned(),
@@ -157,13 +157,14 @@ pub(crate) trait Provider: Send + Sync {
         true
     }
 
-    /// Hands the records to the name servers, if the provider does not do that by itself.
+    /// Publishes the zone's changed records to the name servers, if the provider does not do that by itself.
     fn deploy<'a>(&'a mut self, _zone: &'a DomainName) -> Answer<'a, ()> {
         Box::pin(async { Ok(()) })
     }
 }
 
-/// Opens the provider of a section. The section was checked: it has the settings of its kind of provider, and no others.
+/// Opens the DNS provider that a section of the configuration describes. The section was checked: it has the settings of its kind of
+/// provider, and no others.
 pub(crate) fn open(settings: &DnsProviderConfig) -> Result<Box<dyn Provider>, Problem> {
     if let Some(program) = &settings.command {
         return Ok(Box::new(command::Program(program.clone())));

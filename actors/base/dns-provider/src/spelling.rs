@@ -137,7 +137,7 @@ pub(crate) fn relative_name<'n>(name: &'n str, zone: &str, apex: &'n str) -> &'n
     label.unwrap_or(apex)
 }
 
-/// The reverse of [`relative_name`].
+/// The fully qualified name of a `label` in a zone. This is the reverse of [`relative_name`].
 pub(crate) fn full_name(label: &str, zone: &str) -> String {
     match label {
         "" | "@" => zone.to_owned(),

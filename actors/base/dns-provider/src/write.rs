@@ -41,7 +41,7 @@ pub(crate) async fn apply(
         _ => problem.kind = ProblemKind::Failed,
     }
 
-    // A program may have stored the record under a name or type that the program does not list.
+    // The provider's program (the operator's own script) may have stored the record under a name or type that it does not list.
     if failure.stage == Stage::AdditionNotShown {
         let has_old_alias = set.kind == "CNAME" && !edit.delete.is_empty();
         if is_restored && !provider.can_replace() && !has_old_alias {
@@ -95,8 +95,8 @@ pub(crate) async fn restore(
     let now = read(provider, set).await?;
     let before = Vec::from_iter(edit.present.iter().map(|record| record.value.clone()));
 
-    // If an addition is missing, a new value is that addition, mangled by the provider. Otherwise a new value is
-    // somebody else's.
+    // If a value that the edit adds is missing, an unexpected new value is taken for that value, mangled by the provider. Otherwise
+    // somebody else has added the unexpected value.
     let is_mangled = edit.add.iter().any(|value| copies(&now, value) == 0);
     let added = now
         .iter()
@@ -199,7 +199,7 @@ fn difference(set: &RecordSet<'_>, edit: &Edit, now: &[Listed]) -> Option<(Stage
         return Some((Stage::OtherResult, format!("still has \"{value}\"")));
     }
 
-    // Another order of a certificate may have removed its own ACME challenge meanwhile.
+    // A concurrent ACME order may have removed its own ACME challenge meanwhile.
     let lost = edit.keep.iter().find(|record| copies(now, &record.value) == 0);
     let lost = lost.filter(|_| !is_challenge(set))?;
     Some((Stage::OtherResult, format!("has lost \"{}\"", lost.value)))

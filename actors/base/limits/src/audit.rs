@@ -41,7 +41,8 @@ impl Limits {
             (table, key, limit.div_ceil(2))
         });
 
-        // Audit bytes reuse the counter `sent`, because its window is a day. No mail is counted under these keys.
+        // The bytes of audit records are counted in the counter `sent`, because its window is a day. They do not mix with recipients,
+        // because these table entries count no mail.
         let now = policy.times(self.shared.clock.tick());
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         let counted = of_credential.into_iter().chain([of_owner]);

@@ -31,14 +31,14 @@ const SHARDS: usize = 64;
 /// The most keys of a table whose new counts wait to be sent to other nodes. Further keys are counted only on this node.
 const MAX_NEW: usize = 4096;
 
-/// The counters of one key.
+/// The rate counters of one IP address, network, account or other key of the table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Counters {
     key: Key,
     pub(super) connections: SlidingWindow,
     pub(super) messages: SlidingWindow,
     pub(super) recipients: SlidingWindow,
-    /// Recipients on other servers.
+    /// The number of recipients on other servers to which mail was sent.
     pub(super) sent: SlidingWindow,
     /// Offences of the client, weighted in points towards a ban.
     pub(super) offences: SlidingWindow,
@@ -46,7 +46,7 @@ pub(super) struct Counters {
     pub(super) logins: SlidingWindow,
 }
 
-/// The current time in the windows of all counters.
+/// The current time, as a position in the sliding window of each kind of counter.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Times {
     pub(super) connections: WindowTime,
@@ -69,7 +69,7 @@ pub(super) struct CounterTable {
 type Shard = Box<[Option<Box<Set>>]>;
 
 impl Counters {
-    /// The windows in the order of the file.
+    /// The sliding windows of all counters, in the order in which the file of counters stores them.
     pub(super) fn windows(&mut self, now: Times) -> [(&mut SlidingWindow, WindowTime); 6] {
         [
             (&mut self.connections, now.connections),

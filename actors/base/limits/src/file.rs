@@ -93,7 +93,7 @@ pub(super) fn rows(table: &CounterTable, now: Times) -> Vec<SavedRow> {
     entries.into_iter().map(row).collect()
 }
 
-/// What this node has counted since the last call.
+/// The counts that this node has added to a table since the last call, to be sent to the other nodes.
 pub(super) fn take_new_rows(table: &CounterTable) -> Vec<SavedRow> {
     table
         .take_new()

@@ -227,7 +227,8 @@ impl Limits {
             return Ok(());
         }
 
-        // Strangers choose these keys, as they do sender domains, so they must not displace the counters of accounts.
+        // Anybody can cause new entries for reset requests, as for sender domains, so these entries must not evict the counters of
+        // accounts.
         let key = name_key(&format!(
             "reset requests of {}",
             policy.network_to_ban(peer).first()
@@ -422,7 +423,8 @@ impl Limits {
     }
 }
 
-/// Counts events for all keys, or for none if any key has reached its limit. The error is then the time to wait.
+/// Counts events in all the given counters (table, key and limit), or in none if any of them has reached its limit. The error is then the
+/// time to wait.
 fn count<'t>(
     counted: impl IntoIterator<Item = (&'t CounterTable, Key, u32), IntoIter: Clone>,
     now: Times,

@@ -52,7 +52,7 @@ impl Tables {
         [addresses, networks, accounts, domains, &self.listeners]
     }
 
-    /// The tables that are saved in the file, in its order.
+    /// The counter tables that are saved on disk, in the order in which the file stores them.
     pub(super) const fn saved(&self) -> [&CounterTable; 4] {
         [&self.addresses, &self.networks, &self.accounts, &self.domains]
     }
@@ -106,7 +106,7 @@ impl Policy {
         self.is_allowed(peer) || Network::any_contains(&self.proxies, peer)
     }
 
-    /// The key of the network of an address.
+    /// The counter key of the network to which an IP address belongs.
     pub(super) fn network_key(&self, peer: IpAddr) -> Key {
         /// The length in bits of the prefix with which IPv4 addresses are mapped to IPv6. RFC 4291 §2.5.5.2
         const MAPPED_PREFIX: u32 = 96;
@@ -118,8 +118,7 @@ impl Policy {
         (u128::from_be_bytes(address_key(peer)) & mask).to_be_bytes()
     }
 
-    /// What is banned for the offences of an address. In IPv6 it is the network, because a host can use all its
-    /// addresses.
+    /// The network that is banned for the offences of an address. In IPv6 it is the network, because a host can use all its addresses.
     pub(super) fn network_to_ban(&self, peer: IpAddr) -> BanNetwork {
         match peer.to_canonical() {
             ipv4 @ IpAddr::V4(_) => BanNetwork::one(ipv4),
@@ -130,7 +129,7 @@ impl Policy {
     }
 }
 
-/// The key of an address. IPv4 addresses are mapped to IPv6.
+/// The counter key of an IP address. IPv4 addresses are mapped to IPv6.
 pub(super) fn address_key(peer: IpAddr) -> Key {
     match peer {
         IpAddr::V4(address) => address.to_ipv6_mapped(),
@@ -143,12 +142,12 @@ pub(super) fn account_key(account: AccountId) -> Key {
     account.id().to_bytes()
 }
 
-/// The key of a tenant in the table of accounts. Account ids begin with a timestamp, so no account has such a small key.
+/// The counter key of a tenant in the table of accounts. Account ids begin with a timestamp, so no account has such a small key.
 pub(super) fn tenant_key(tenant: TenantId) -> Key {
     (u128::from(tenant.get()) + 1).to_be_bytes()
 }
 
-/// The key of a sender domain or a listener. A cryptographic hash, so that nobody can find two domains with the same key.
+/// The counter key of a sender domain or a listener. A cryptographic hash, so that nobody can find two domains with the same key.
 pub(super) fn name_key(name: &str) -> Key {
     let hash = blake3::hash(name.as_bytes());
     hash.as_bytes().first_chunk().copied().unwrap_or_default()

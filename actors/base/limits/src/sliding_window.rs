@@ -39,7 +39,7 @@ impl WindowTime {
         }
     }
 
-    /// The part of a count that is still in the window after some time, rounded up.
+    /// The part of `count` events that is still inside the sliding window after `age` has passed, rounded up.
     pub(super) fn decay(self, count: u32, age: Duration) -> u32 {
         let left = u128::from(self.length).saturating_sub(age.as_micros());
         let left = (u128::from(count) * left).div_ceil(u128::from(self.length));
@@ -92,7 +92,7 @@ impl SlidingWindow {
         now.current == 0 && now.previous == 0
     }
 
-    /// Moves to the bucket of a time.
+    /// Returns the counter advanced to the time bucket of `now`.
     const fn at(self, now: WindowTime) -> Self {
         match now.bucket.checked_sub(self.bucket) {
             Some(0) => self,

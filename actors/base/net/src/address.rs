@@ -2,7 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 
-/// Pairs of a wildcard address and a documentation address (RFC 5737, RFC 3849), which is reached through the default route.
+/// For finding this machine's source addresses: the wildcard address to bind, and a documentation address (RFC 5737, RFC 3849) to connect
+/// to, which is reached through the default route.
 const ELSEWHERE: [(IpAddr, IpAddr); 2] = [
     (
         IpAddr::V4(Ipv4Addr::UNSPECIFIED),

@@ -138,7 +138,7 @@ pub struct Resolver {
     client: Client,
     cache: ResponseCache,
     lookup_time: Duration,
-    /// Whether the servers are not those of the system.
+    /// Whether the resolver uses configured DNS servers instead of the servers in `/etc/resolv.conf`.
     has_own_servers: bool,
     permits: Arc<Semaphore>,
 }
@@ -376,7 +376,7 @@ impl Resolver {
 }
 
 impl<T> DnsAnswer<T> {
-    /// Follows the aliases to the records.
+    /// Extracts the queried records from a DNS response, following CNAME aliases.
     fn read(query: &Query, message: &Message, read: impl Fn(&RData) -> Option<T>) -> Self {
         let (mut name, mut is_secure) = (query.name(), true);
         for _ in 0..MAX_ALIASES {

@@ -60,7 +60,7 @@ pub(crate) async fn sweep(context: &AdminContext, refusals: &Refusals) -> Result
 pub(crate) struct Erased {
     pub(crate) until: Timestamp,
     pub(crate) remaining_tenants: HashSet<TenantId>,
-    /// The ends of erasures, by the lookup key of the account's address.
+    /// The tenant and the end time of each account erasure, by the lookup key (normalised form) of the account's address.
     pub(crate) accounts: HashMap<String, Vec<(TenantId, Timestamp)>>,
 }
 
@@ -113,7 +113,7 @@ impl Erased {
     }
 }
 
-/// The keys of the accounts that a word may name: with and without its `+detail`.
+/// The lookup keys (normalised addresses) of the accounts that a word in a refusal may name: with and without its `+detail`.
 fn lookup_keys(word: &str) -> impl Iterator<Item = String> {
     let key = EmailAddress::parse_utf8(word)
         .ok()

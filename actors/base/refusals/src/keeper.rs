@@ -13,11 +13,12 @@ use crate::{Refusals, erasure};
 /// The time from a refusal to its line in the file.
 const SAVE_DELAY: Duration = Duration::from_millis(500);
 
-/// The pause after a save, for each line that it wrote. The pause ends at the next tick at the latest. This limits what a flood of
+/// The pause after a save, for each line that it wrote. The pause ends at the latest at the next `TICK`. This limits what a flood of
 /// refusals writes to the disk.
 const PAUSE_PER_LINE: Duration = Duration::from_millis(10);
 
-/// For `PAUSE_PER_LINE`, this many bytes written to the file of the adoption watch count as one line.
+/// When the pause after a save is computed (`PAUSE_PER_LINE`), this many bytes count as one line. It applies to the file that tracks
+/// refusals after a migration with `adopt`.
 const WATCH_BYTES_PER_LINE: usize = 4096;
 
 const TICK: Duration = Duration::from_secs(60);
@@ -42,7 +43,7 @@ pub struct RefusalKeeper;
 pub struct State {
     refusals: Refusals,
     context: AdminContext,
-    /// The earliest time for the next save.
+    /// The earliest time at which the refusals may be saved again.
     rested: Instant,
     save: Option<Timer>,
     tick: Timer,
@@ -58,7 +59,7 @@ impl Actor for RefusalKeeper {
     async fn pre_start(ctx: &Context<Msg>, (refusals, context): Self::Args) -> Result<State, ActorError> {
         let _ = refusals.0.keeper.set(ctx.address());
 
-        // The listeners start later, so repeats are counted from the numbers in the file.
+        // Load the saved refusals before the listeners start, so that a repeated refusal continues its count from the file.
         let loaded = refusals.clone();
         if let Err(why) = context.reads.run(move || loaded.load()).await? {
             tracing::warn!(target: "angarium::store", %why, "cannot read the refusals of earlier runs");

@@ -84,18 +84,19 @@ impl Refusals {
 
     fn ask_for_save(&self) {
         if let Some(keeper) = self.0.keeper.get() {
-            // If the message is lost because the keeper is restarting, the keeper saves at its next tick.
+            // If the message is lost because the `RefusalKeeper` is restarting, that actor saves the refusals at its next tick, within a
+            // minute.
             let _ = keeper.cast(Msg::Changed);
         }
     }
 
-    /// Whether a refusal gets a line in the log. If not, it is counted for a later line.
+    /// Whether the rate limit allows a log line for this refusal. If not, the refusal is counted, and a later line reports the count.
     #[must_use]
     pub fn may_log(&self, refusal: &Refusal) -> bool {
         self.0.log_limit.lock().admit(refusal)
     }
 
-    /// Answers the other nodes of a cluster, and listens to the logins of this one.
+    /// Answers the refusal queries and erasure requests of other cluster nodes, and starts to observe the logins on this node.
     pub fn serve(&self, context: &AdminContext) {
         query::serve(context, self);
         erasure::serve(context, self);
@@ -124,7 +125,8 @@ impl Refusals {
         file.read_once(|refusal, seen| self.0.table.lock().restore(refusal, seen))
     }
 
-    /// Writes what has changed, and returns the number of lines written. Blocks.
+    /// Writes the new and changed refusals to the file, or rewrites the file if it has grown too long. Returns the number of lines
+    /// written. Blocks.
     fn save(&self) -> io::Result<usize> {
         let mut file = self.0.file.lock();
         let mut table = self.0.table.lock();
@@ -165,7 +167,7 @@ impl Refusals {
     }
 }
 
-/// Refusals that were last seen before this time have expired.
+/// The cut-off time of the retention: refusals that were last seen before this time have expired.
 fn expiry(context: &AdminContext) -> Timestamp {
     context.clock.earliest() - context.config().store.trail_retention
 }

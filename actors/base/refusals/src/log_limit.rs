@@ -9,7 +9,7 @@ pub(crate) const CLIENT_BURST: u32 = 500;
 pub(crate) const NETWORK_BURST: u32 = 2_000;
 const TOTAL_BURST: u32 = 20_000;
 
-/// Ticks of the keeper after which a whole burst is allowed again.
+/// A used-up budget of log lines is full again after this many ticks of the `RefusalKeeper`, which ticks once a minute.
 const TICKS_PER_BURST: u32 = 10;
 
 /// The budgets of log lines for each source of refusals. A budget is made only for a line that is logged, so [`TOTAL_BURST`] also

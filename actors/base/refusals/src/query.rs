@@ -78,7 +78,7 @@ pub struct RefusalRow {
     tenant: Option<String>,
 }
 
-/// What each node is asked for.
+/// The search for refusals that is sent to each node of the cluster.
 #[derive(Clone, Serialize, Deserialize)]
 struct Query {
     reach: Reach,

@@ -37,13 +37,13 @@ pub struct Refusal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Stage {
-    /// Its EHLO, or data before the greeting.
+    /// The client itself was refused: for its EHLO, or for sending data before the greeting.
     Client,
-    /// MAIL.
+    /// The MAIL command was refused.
     Sender,
-    /// RCPT.
+    /// The RCPT command was refused.
     Recipient,
-    /// DATA, BDAT or the text.
+    /// The DATA or BDAT command, or the text of the message, was refused.
     Message,
 }
 
@@ -58,7 +58,7 @@ pub struct Owner {
     pub mailbox: Option<String>,
 }
 
-/// Who is held responsible for a flood.
+/// The account or network against which a refusal is counted, so that a flood of refusals is limited at its source.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Source<'a> {
     Account(&'a str),
@@ -66,12 +66,13 @@ pub(crate) enum Source<'a> {
 }
 
 impl Refusal {
-    /// The client: an account, an IPv4 address, or the /64 that one IPv6 host can use.
+    /// The client against which this refusal is counted: an account, an IPv4 address, or the /64 that one IPv6 host can use.
     pub(crate) fn source(&self) -> Source<'_> {
         self.source_within(32, 64)
     }
 
-    /// The addresses that one customer of a provider may have.
+    /// The client's wider network, which is what one customer of an internet provider may have: an IPv4 /24 or an IPv6 /48. After a
+    /// login, the account counts instead.
     pub(crate) fn source_network(&self) -> Source<'_> {
         self.source_within(24, 48)
     }
@@ -128,7 +129,7 @@ pub fn escaped(written: &[u8]) -> String {
     text
 }
 
-/// Marks without a width, separators of lines, and changes of direction.
+/// Whether a character is a zero-width character, a line separator, or a control of the text direction.
 const fn is_invisible(character: char) -> bool {
     matches!(
         character,

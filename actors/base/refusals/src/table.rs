@@ -35,7 +35,7 @@ pub(crate) type Entry = (Arc<Refusal>, Seen);
 #[derive(Default)]
 pub(crate) struct Table {
     rows: HashMap<Arc<Refusal>, Row>,
-    /// New entries since the limits were enforced.
+    /// The number of refusals that were added since the table's size limits were last enforced.
     added: usize,
     has_changes: bool,
 }
@@ -142,8 +142,8 @@ impl Table {
     }
 }
 
-/// Reorders entries so that the first of each group come first, then the second of each, and so on. Returns the turn of each
-/// entry, counted from 0.
+/// Reorders entries round-robin: the first entry of each group, then the second of each, and so on. Returns each entry's position within
+/// its group, counted from 0.
 fn take_turns<'a, G: Eq + Hash>(order: &mut Vec<&'a Entry>, group: impl Fn(&'a Refusal) -> G) -> Vec<usize> {
     let mut turns = HashMap::new();
     let mut ranked = Vec::with_capacity(order.len());

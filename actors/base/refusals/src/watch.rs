@@ -30,13 +30,15 @@ pub use self::{
 };
 use crate::{Refusals, erasure::Erased};
 
-/// How long the watch lasts.
+/// How long after a migration (`adopt --switch`) refused logins and recipients are compared with those that worked on the old server.
 const PERIOD: Duration = Duration::from_hours(14 * 24);
 
-/// The limit in bytes for what `adopt` sends. The file may have twice as much, because it also has the refusals.
+/// The limit in bytes for the list of the old server's logins and recipients that `adopt` sends. The file may have twice as much, because
+/// it also has the refusals.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// A node's watch for refusals after an adoption. The watch may not have begun, or may be over.
+/// Tracks which logins and recipients of the old server this node refuses after a migration with `adopt`. This watch may not have begun,
+/// or may be over.
 pub(crate) struct Watch {
     /// This lock is held during disk I/O. Lock order: `file`, then `record`.
     file: Mutex<WatchFile>,
@@ -78,7 +80,7 @@ impl Watch {
         Ok(())
     }
 
-    /// Replaces any earlier watch, and returns when the new one is durable. Blocks.
+    /// Begins to watch for refusals after a migration. Replaces any earlier watch, and returns when the new one is durable. Blocks.
     fn begin(&self, record: Record) -> io::Result<()> {
         let mut file = self.file.lock();
         file.write(&serde_json::to_vec(&record)?)?;
@@ -88,7 +90,7 @@ impl Watch {
         Ok(())
     }
 
-    /// Writes the file if the record has changed, and returns the number of bytes written. Blocks.
+    /// Writes the file `adoption-watch` if the tracked refusals have changed, and returns the number of bytes written. Blocks.
     pub(crate) fn save(&self) -> io::Result<usize> {
         let file = self.file.lock();
         if !self.has_changes.swap(false, Ordering::Relaxed) {
@@ -105,7 +107,7 @@ impl Watch {
         written.map(|()| bytes.len())
     }
 
-    /// Ends a watch that is over, and otherwise removes what was erased. Blocks.
+    /// Ends the watch if its two weeks are over, and otherwise removes its entries about erased accounts and tenants. Blocks.
     pub(crate) fn sweep(&self, clock: Clock, erased: &Erased) -> io::Result<()> {
         // A damaged file cannot be searched for erased accounts. The command `today` asks the operator to delete it.
         if self.load().is_err() {
@@ -120,7 +122,7 @@ impl Watch {
         drop(file);
 
         self.change(|record| {
-            // The clock was ahead at the switch, and has been corrected since.
+            // The clock was ahead when `adopt --switch` began the watch, and has been corrected since.
             let is_postdated = record.started > clock.latest();
             if is_postdated {
                 record.started = clock.latest();
@@ -155,7 +157,7 @@ impl WatchFile {
 }
 
 impl Refusals {
-    /// Notes for the watch after an adoption that a recipient was refused.
+    /// Records a refused recipient, in case it received mail on the old server from which `adopt` has migrated.
     pub fn watch_recipient(
         &self,
         address: &str,
@@ -166,8 +168,8 @@ impl Refusals {
         self.change_watch(|record| record.note_recipient(address, client, directory, now));
     }
 
-    /// Notes for the watch after an adoption that a client on port 25 was refused something that needs a login. `sender` is the
-    /// address of its MAIL.
+    /// Records that a client on port 25 was refused something that needs a login, in case that worked on the old server from which
+    /// `adopt` has migrated. `sender` is the address of its MAIL.
     pub fn watch_port_25(&self, client: IpAddr, sender: Option<&str>, now: Timestamp) {
         self.change_watch(|record| record.note_port_25(client, sender, now));
     }
@@ -179,7 +181,7 @@ impl Refusals {
     }
 }
 
-/// Passes the logins of the authenticator on to the watch.
+/// Passes the authenticator's login attempts on to the [`Watch`], which tracks refusals after a migration.
 pub(crate) struct WatchedLogins {
     pub(crate) refusals: Refusals,
     pub(crate) clock: Clock,

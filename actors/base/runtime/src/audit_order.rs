@@ -1,4 +1,5 @@
-//! Makes receipts, which give the audit log its order. Each receipt is higher than all in the log, whatever the clock says.
+//! Makes receipts: the ids of audit log entries, by which that log is sorted. Each new id is higher than all ids in the log, whatever the
+//! clock says.
 
 use std::time::Duration;
 
@@ -8,10 +9,10 @@ use tokio::time::timeout;
 
 use crate::node::Node;
 
-/// How long the search for the highest receipt may take. A reload must succeed also while the database does not answer.
+/// How long the search for the highest id in the audit log may take. A reload must succeed also while the database does not answer.
 const READ_LIMIT: Duration = Duration::from_secs(5);
 
-/// The receipt for a new entry of the audit log. If the log cannot be read, that is logged, and the clock alone places the entry.
+/// The id (receipt) for a new entry of the audit log. If the log cannot be read, that is logged, and the clock alone places the entry.
 pub async fn next_receipt(node: &Node) -> ReceiptId {
     let newest = match read_newest_receipt(node).await {
         Ok(newest) => newest,
@@ -21,7 +22,7 @@ pub async fn next_receipt(node: &Node) -> ReceiptId {
         }
     };
 
-    // An entry expires by the time in its receipt, so use the latest plausible time: a clock that is behind must not make the entry
+    // An audit entry expires by the time in its id, so use the latest plausible time: a clock that is behind must not make the entry
     // expire early.
     let unique: Id = node.ids.id();
     let mut time = node.clock.latest();

@@ -15,10 +15,10 @@ use store::{
 
 use crate::node::{NamedLock, Node};
 
-/// The format level from which all nodes of a cluster know jobs.
+/// The cluster format level from which all nodes understand the commands of bulk jobs.
 const FORMAT_LEVEL: u32 = 4;
 
-/// A job that this node works on until it is dropped.
+/// A bulk job, which copies, moves or deletes many messages in steps. This node holds the job's lock until the value is dropped.
 #[derive(Debug)]
 pub struct BulkJob {
     id: CommandId,
@@ -40,7 +40,7 @@ impl BulkJob {
             .map(|lock| Self { id, _lock: lock }))
     }
 
-    /// A command of this job.
+    /// Wraps an action in a store command of this bulk job.
     pub fn command(&self, action: BulkAction) -> Command {
         Command::Bulk(Box::new(Bulk { job: self.id, action }))
     }
@@ -101,7 +101,7 @@ fn lock_name(job: CommandId) -> String {
     format!("bulk {job}")
 }
 
-/// Finishes the jobs that nobody works on. A failure is logged, and leaves the job for the next call.
+/// Finishes the bulk jobs whose connection, actor or process has ended. A failure is logged, and leaves the job for the next call.
 pub async fn finish_abandoned(node: &Node) {
     let all = match node.try_read(|store| jobs(&store.snapshot())).await {
         Ok(all) => all,

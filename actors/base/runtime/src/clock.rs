@@ -35,10 +35,10 @@ pub use self::steady::{Doubt, SetBack};
 const MAX_READING_MILLIS: u64 = 100;
 const MAX_READING_ATTEMPTS: usize = 3;
 
-/// The steady time, shared between clocks. `None` until the clock is first read.
+/// The steady time (a wall time that ignores jumps of the system's clock), shared between clocks. `None` until the clock is first read.
 type SharedSteadyTime = Mutex<Option<SteadyTime>>;
 
-/// The steady time of every [`Clock::system`] in this process.
+/// The steady time (a wall time that ignores jumps of the system's clock) of every [`Clock::system`] in this process.
 static STEADY_TIME: SharedSteadyTime = Mutex::new(None);
 
 /// Whether an action that the server has scheduled for itself, such as a retry, is due now.
@@ -82,7 +82,7 @@ impl Clock {
             start: Instant::now(),
             wall: Wall::SetBy(millis, Box::leak(Box::default())),
         };
-        // The first reading starts the steady time, so that each later change of the difference is a jump.
+        // The first reading starts the steady time, which ignores clock jumps. Each later change of `millis` then counts as such a jump.
         clock.steady();
         clock
     }
@@ -112,31 +112,35 @@ impl Clock {
         self.both_times().1
     }
 
-    /// The earlier of the system's and the steady time. An irreversible action waits until this time has reached its deadline.
+    /// The earlier of the system's time and the steady time, which ignores clock jumps. An irreversible action waits until this time has
+    /// reached its deadline.
     pub fn earliest(&self) -> Timestamp {
         let (system, steady) = self.both_times();
         system.min(steady)
     }
 
-    /// The later of the system's and the steady time: the start of a period whose end cannot be undone.
+    /// The later of the system's time and the steady time, which ignores clock jumps. Use it as the start of a period whose end cannot be
+    /// undone.
     pub fn latest(&self) -> Timestamp {
         let (system, steady) = self.both_times();
         system.max(steady)
     }
 
-    /// How the system's and the steady time differ, if they do.
+    /// The jump of the system's clock that is not trusted yet, if there is one: the difference between the system's time and the steady
+    /// time.
     pub fn doubt(&self) -> Option<Doubt> {
         let (system, state) = self.observe()?;
         state.doubt(system)
     }
 
-    /// The last time that the steady time has moved back, if it ever has.
+    /// The last occasion on which the steady time (the wall time that ignores untrusted clock jumps) has moved back, if it ever has.
     pub fn last_set_back(&self) -> Option<SetBack> {
         let state = *self.steady_time()?.lock();
         state?.last_set_back()
     }
 
-    /// Whether the steady time has run for a day, counted across restarts, or an administrator has accepted it.
+    /// Whether the steady time (the wall time that ignores clock jumps) has run for a day, counted across restarts, or an administrator
+    /// has accepted it.
     ///
     /// At the first start in a data directory, the steady time is the system's, which may be wrong without any jump being seen.
     pub fn has_run_for_a_day(&self) -> bool {
@@ -172,7 +176,7 @@ impl Clock {
         }
     }
 
-    /// The system's time and the steady time, at one moment.
+    /// Reads the system's time and the steady time, which ignores clock jumps, at the same moment.
     fn both_times(&self) -> (Timestamp, Timestamp) {
         if let Some((system, state)) = self.observe() {
             return (system, state.time());

@@ -41,7 +41,8 @@ pub trait Cluster: Send + Sync {
     /// The state of this node, and its changes.
     fn state(&self) -> watch::Receiver<NodeState>;
 
-    /// The share of this node in the work, and its changes. `None` if the leader does all of it.
+    /// Subscribes to the partitions of the mail that this node delivers and moves to the bucket. `None` if the leader does all of that
+    /// work.
     fn shares(&self) -> Option<watch::Receiver<WorkShare>> {
         None
     }

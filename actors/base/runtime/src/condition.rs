@@ -21,7 +21,7 @@ use crate::node::Node;
 
 /// The precondition for a series of commands: certain records are not changed by anybody else. See [`Node::propose_if`].
 pub struct Condition {
-    /// The account whose share of the thread pool is used.
+    /// The account against whose limit of threads the reads for this condition count.
     user: AccountId,
     keys: Arc<[Key]>,
     /// The progress of the series. It is locked during a commit, because each command depends on the one before.
@@ -35,10 +35,10 @@ struct Series {
     has_failed: bool,
 }
 
-/// How a series has gone so far.
+/// Whether the precondition of a series of commands has held so far, and if not, when it failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// No command was rejected for the condition.
+    /// The precondition has held: no command was rejected because of it.
     Held,
     /// The condition failed before any command was committed.
     FailedAtOnce,
@@ -61,7 +61,7 @@ impl Node {
 }
 
 impl Condition {
-    /// The format level from which all nodes of a cluster know conditions.
+    /// The cluster format level from which all nodes understand conditional commands.
     pub const FORMAT_LEVEL: u32 = 4;
 
     /// The condition that records stay as they are in a view. Blocks.
@@ -81,7 +81,7 @@ impl Condition {
         })
     }
 
-    /// How the series has gone so far.
+    /// Whether the precondition has held for all commands so far, and if not, when it failed.
     pub async fn verdict(&self) -> Verdict {
         let series = self.series.lock().await;
         match (series.has_failed, series.has_written) {
@@ -130,7 +130,7 @@ impl Condition {
         })
     }
 
-    /// Returns the outcome, and the digest that the command has left.
+    /// Commits one command of the series. Returns its outcome, and the digest that the watched records have after the command.
     async fn commit(&self, node: &Node, proposal: Proposal) -> Result<(Outcome, [u8; 32]), ProposeError> {
         let mut next = self.digest_after(node, proposal.clone()).await;
         if next.is_err() {

@@ -15,7 +15,7 @@ use store::{
 
 use crate::node::Node;
 
-/// Tells event streams and webhooks of an event of a tenant, or of the server as a whole. `data` is a small object.
+/// Notifies event streams and webhooks of an event of a tenant, or of the server as a whole. `data` is a small object.
 ///
 /// Returns when the event is durable for webhooks, and at once if nobody listens. A failure is logged. For an event that tells of
 /// a change of the store, use [`commit_with_events`].
@@ -23,7 +23,7 @@ pub async fn emit(node: &Node, tenant: Option<TenantId>, kind: EventType, data: 
     emit_to(node, new_event(node, tenant, kind, &data), Receivers::All).await;
 }
 
-/// The same as [`emit`] for certain receivers.
+/// Publishes an event like [`emit`], but only to the given receivers.
 pub async fn emit_to(node: &Node, event: Event, to: Receivers) {
     let kind = event.kind.name();
     if node.store.has_events()

@@ -24,7 +24,7 @@ pub struct Memo {
 }
 
 impl Memo {
-    /// Reads the memo for a hash of a request and of who makes it.
+    /// Reads the saved result (memo) of a request. `digest` is a hash of the request and of its sender.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -40,14 +40,14 @@ impl Memo {
         })
     }
 
-    /// What was saved, unless it has expired.
+    /// The saved result of the request, unless it has expired.
     pub fn content<T: DeserializeOwned>(&self) -> Option<T> {
         let stored = self.stored.as_ref().filter(|it| it.expires > self.read_at)?;
         serde_json::from_slice(stored.response.as_ref()?).ok()
     }
 
-    /// The command that saves a content for some time. The store rejects it as `Stale` if the same request has finished first on
-    /// another node.
+    /// Makes the command that saves `content` as the request's result for `lifetime`. The store rejects it as `Stale` if the same request
+    /// has finished first on another node.
     ///
     /// # Errors
     /// When the content cannot be encoded.

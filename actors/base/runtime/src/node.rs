@@ -50,7 +50,7 @@ pub const OVERLOAD_PAUSE: Duration = Duration::from_millis(250);
 /// Finds the tenant of an account without reading the store.
 type FindTenant = Box<dyn Fn(AccountId) -> Option<TenantId> + Send + Sync>;
 
-/// The shared parts of this process. Copies share everything.
+/// The services that the whole process shares: the store, the clock, ids and threads. Copies share everything.
 #[derive(Clone)]
 pub struct Node {
     /// The store.
@@ -78,7 +78,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// The parts of a process with this store and clock.
+    /// Makes the shared services of a process from its store and clock.
     pub fn new(store: Store, clock: Clock, config: &Config) -> Self {
         Self {
             store,

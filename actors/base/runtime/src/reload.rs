@@ -49,9 +49,9 @@ pub struct Loaded {
     pub warnings: Vec<String>,
 }
 
-/// A callback for a component that depends on the configuration. It acquires the resources of a new configuration, such as sockets
-/// and files, while the old ones stay in use, and returns the function that switches over. Both steps may block. If that function
-/// is dropped instead of called, nothing has changed.
+/// A callback for a component that depends on the configuration. It acquires the resources of a new configuration, such as sockets and
+/// files, while the old ones stay in use, and returns the function that switches over. Both steps may block. If that function is dropped
+/// instead of called, nothing has changed.
 pub type ConfigSubscriber = Arc<dyn Fn(&Arc<Config>) -> Result<Switch, Vec<String>> + Send + Sync>;
 
 /// Switches to a prepared configuration.

@@ -66,7 +66,7 @@ pub fn read_master_key(secret: &SecretReference) -> Result<String> {
     Ok(String::from_utf8_lossy(value.expose()).into_owned())
 }
 
-/// A secret without the byte order mark that an editor has put before it.
+/// Removes the byte order mark that an editor may have put at the start of a secret.
 pub fn without_mark(secret: String) -> String {
     match secret.strip_prefix(BYTE_ORDER_MARK) {
         Some(rest) => rest.to_owned(),

@@ -14,17 +14,17 @@ use tokio::sync::watch;
 
 use crate::node::Node;
 
-/// The partitions that a node serves at one moment.
+/// The partitions of the mail for which a node does the deliveries and the moves to the bucket, at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkShare {
     own: NodeId,
     is_leading: bool,
-    /// Sorted by number.
+    /// The nodes that serve their own partitions of the mail, sorted by node number.
     workers: Arc<[NodeId]>,
 }
 
 impl WorkShare {
-    /// The share of the node `own`, which need not be one of the workers.
+    /// Computes which partitions of the mail the node `own` serves. That node need not be one of the `workers`.
     #[must_use]
     pub fn new(own: NodeId, is_leading: bool, mut workers: Vec<NodeId>) -> Self {
         workers.sort_unstable();
@@ -83,12 +83,12 @@ impl WorkShare {
 }
 
 impl Node {
-    /// The share of this node and its changes, if the nodes divide the work.
+    /// Subscribes to the partitions of the mail that this node serves; `None` unless the nodes divide the work.
     pub fn shares(&self) -> Option<watch::Receiver<WorkShare>> {
         self.cluster.as_ref()?.shares()
     }
 
-    /// Whether nodes other than the leader have a share.
+    /// Whether nodes other than the leader also deliver a part of the mail.
     pub fn divides_work(&self) -> bool {
         self.shares().is_some()
     }
@@ -105,7 +105,7 @@ impl Node {
         }
     }
 
-    /// Waits until the share of this node differs from a known one.
+    /// Waits until the partitions that this node serves differ from those in `known`.
     pub async fn share_changed(&self, known: &WorkShare) {
         let mut has_changed = false;
         if let Some(mut shares) = self.shares() {

@@ -1,4 +1,4 @@
-//! Ends what a dead process has left: changes without an outcome in the audit log, and changes of many messages.
+//! Cleans up after a process that has died: closes audit entries that have no outcome, and finishes bulk jobs on many messages.
 
 use message::{
     id::{ReceiptId, TenantId},
@@ -19,8 +19,8 @@ const EXAMINED: usize = 1024;
 /// The number of audit entries that are read at once. An entry has up to 200 KiB.
 const PAGE: usize = 32;
 
-/// Marks the changes that the previous process did not finish, except maintenance, which continues. To be called at the start,
-/// before any change; in a cluster, when the node has caught up. Blocks while it reads.
+/// Marks the audit entries of changes that the previous process did not finish, except maintenance, which continues. To be called at the
+/// start, before any change; in a cluster, when the node has caught up. Blocks while it reads.
 ///
 /// # Errors
 /// When the audit log cannot be read.

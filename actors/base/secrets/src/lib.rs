@@ -68,7 +68,7 @@ fn read_once(config: &SecretsConfig, sources: &[SecretSource]) -> io::Result<()>
     Ok(())
 }
 
-/// Kept for compatibility: the tasks of the actor crash it without a message.
+/// This message type is kept only for compatibility. When a task of the actor panics, the actor crashes without getting a message.
 pub enum Msg {
     /// A task has panicked.
     Panicked,

@@ -145,7 +145,7 @@ impl Gauge {
         self.set(micros(value));
     }
 
-    /// Adds `value` to the gauge until the returned share is dropped.
+    /// Adds `value` to the gauge, and returns a guard that subtracts its value again when it is dropped.
     #[must_use]
     pub fn share(&'static self, value: u64) -> GaugeShare {
         let mut share = GaugeShare {
@@ -162,7 +162,7 @@ impl Gauge {
     }
 }
 
-/// What one part of the server adds to a gauge that is a sum.
+/// A guard for the amount that one component contributes to a gauge that is a sum.
 #[derive(Debug)]
 pub struct GaugeShare {
     gauge: &'static Gauge,
@@ -170,7 +170,7 @@ pub struct GaugeShare {
 }
 
 impl GaugeShare {
-    /// Changes the share.
+    /// Changes the amount that this guard contributes to the gauge.
     pub fn set(&mut self, value: u64) {
         let change = value.wrapping_sub(std::mem::replace(&mut self.value, value));
         self.gauge.0.fetch_add(change, Relaxed);

@@ -21,7 +21,7 @@ use super::{
     socket::{ListeningSocket, accept_backlog, join_addresses},
 };
 
-/// Kept for compatibility: the tasks of the acceptor crash it without a message.
+/// This message type is kept only for compatibility. When a task of the acceptor fails, the acceptor crashes without getting a message.
 pub enum Msg {
     /// A listening socket has failed.
     Failed(String),
@@ -30,11 +30,11 @@ pub enum Msg {
 /// Starts the session of a connection. Returns the socket when the connection limit is reached.
 pub type Connect = Arc<dyn Fn(TcpStream, SocketAddr, AddressPermit) -> Result<(), TcpStream> + Send + Sync>;
 
-/// How a listener treats connections.
+/// The sockets, trusted proxies, limits and refusal replies of one listener.
 pub struct AcceptorConfig {
     /// The listening sockets.
     pub sockets: Vec<ListeningSocket>,
-    /// Starts a session.
+    /// The callback that starts the session of an accepted connection.
     pub connect: Connect,
     /// Hosts that send a PROXY header first.
     pub proxies: Proxies,
@@ -48,7 +48,8 @@ pub struct AcceptorConfig {
 /// more.
 pub type MakeConfig = Arc<dyn Fn(&Settings) -> Option<AcceptorConfig> + Send + Sync>;
 
-/// Admits clients whose connections another machine has accepted, under the limits and bans of a listener.
+/// Admits clients whose connections another machine, such as an edge (a rented server that lends its public address), has accepted, under
+/// the limits and bans of a listener.
 pub struct Entrance {
     config: AcceptorConfig,
     limit: ConnectionLimit,

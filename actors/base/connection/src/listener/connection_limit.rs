@@ -19,7 +19,7 @@ pub struct ConnectionLimit {
 struct Counts {
     open: AtomicUsize,
     limit: AtomicUsize,
-    /// The limit that the [memory](super::memory_guard) allows.
+    /// The most connections for which memory is left, as the [memory guard](super::memory_guard) has computed it.
     affordable: AtomicUsize,
 }
 

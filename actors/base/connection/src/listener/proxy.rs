@@ -68,7 +68,7 @@ impl Proxies {
         Network::any_contains(&self.networks, peer)
     }
 
-    /// Allows a connection to wait for its header.
+    /// Takes one of the `MAX_WAITING` permits for connections that are still waiting for their PROXY header.
     pub(super) fn permit(&self) -> Result<OwnedSemaphorePermit, ProxyError> {
         Arc::clone(&self.waiting)
             .try_acquire_owned()
@@ -261,7 +261,7 @@ fn port(word: &str) -> Option<u16> {
     word.parse().ok().filter(|_| is_plain)
 }
 
-/// The addresses of version 2. Extensions after them are ignored. §2.2
+/// Parses the address block of a version 2 PROXY header. Extensions after the addresses are ignored. `proxy-protocol.txt` §2.2
 fn parse_addresses(family: u8, block: &[u8]) -> Option<Header> {
     match family {
         // AF_INET and AF_INET6, SOCK_STREAM.

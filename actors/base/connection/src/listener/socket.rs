@@ -62,7 +62,7 @@ impl ListeningSocket {
         }
     }
 
-    /// Whether processes of this user may bind the same port at other addresses of the host.
+    /// Sets or clears `SO_REUSEPORT`, which lets processes of this user bind the socket's port at other addresses of the host.
     pub(super) fn share_port(&self, is_shared: bool) {
         if let Some(listener) = &*self.listener.load()
             && let Err(why) = SockRef::from(&**listener).set_reuse_port(is_shared)
@@ -71,7 +71,7 @@ impl ListeningSocket {
         }
     }
 
-    /// The address with its real port.
+    /// The socket's local address. If port 0 was asked for, the address has the port that the system has chosen.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
@@ -141,7 +141,7 @@ impl ListeningSocket {
 
 /// Accepts the connections in the backlog, without waiting for others.
 pub(super) fn accept_backlog(listener: &TcpListener, mut serve: impl FnMut(TcpStream, SocketAddr)) {
-    // Not through tokio, which knows only of connections that it has been notified of.
+    // Call accept(2) directly, not through tokio, which knows only of connections that it has been notified of.
     let accept = || -> io::Result<(TcpStream, SocketAddr)> {
         let (stream, peer) = SockRef::from(listener).accept()?;
         stream.set_nonblocking(true)?;

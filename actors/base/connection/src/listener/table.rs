@@ -67,7 +67,8 @@ struct BoundAddress {
     socket: ListeningSocket,
 }
 
-/// A listener set that is not in use yet. Until it is dropped, the sockets in use may share their ports with its sockets.
+/// The listeners of a new configuration, prepared for a reload but not in use yet. Until this set is dropped, the sockets in use may
+/// share their ports with the new sockets (`SO_REUSEPORT`).
 struct PreparedSet {
     table: ListenerTable,
     set: ListenerSet,
@@ -287,7 +288,8 @@ fn reuse<'c>(
             })
         })
         .collect();
-    // Each listener first keeps its own sockets, then takes those of others, unless the system chose their port.
+    // First pass: each listener keeps its own sockets. Second pass: a listener takes over a free socket with the wanted address, unless
+    // the wanted port is 0.
     for is_own in [true, false] {
         for wanted in wanted.iter_mut().filter(|wanted| wanted.socket.is_none()) {
             let fits = |(listener, bound): &(Option<&String>, BoundAddress)| {

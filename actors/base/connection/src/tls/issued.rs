@@ -20,7 +20,7 @@ struct ByName {
 #[derive(Debug)]
 struct RsaCertificate {
     certificate: Certificate,
-    /// Whether it is known that the name has no TLSA records, or one for this key.
+    /// Whether senders that use DANE are known to accept this certificate: the host name has no TLSA records, or has one for this key.
     passes_dane: bool,
 }
 
@@ -34,7 +34,7 @@ impl IssuedCertificates {
     }
 
     /// Adds or replaces the RSA certificate of a name. Other mail servers get a new RSA certificate only after
-    /// [`Self::set_rsa_passes_dane`].
+    /// [`Self::set_rsa_passes_dane`] has confirmed that DANE accepts it.
     pub fn insert_rsa(&self, name: &str, certificate: Certificate) {
         let mut all = self.lock();
         if all
@@ -85,7 +85,7 @@ impl IssuedCertificates {
         self.lock().rsa.get(name).map(|rsa| rsa.certificate.clone())
     }
 
-    /// Whether other mail servers get the RSA certificate of a name.
+    /// Whether the RSA certificate of a host name is known to pass DANE. Only then is it presented to other mail servers.
     #[must_use]
     pub fn rsa_passes_dane(&self, name: &str) -> bool {
         self.lock().rsa.get(name).is_some_and(|rsa| rsa.passes_dane)

@@ -160,7 +160,7 @@ pub struct ListenerTls {
 
 type ConfiguredCertificate = (Certificate, Arc<ServerConfig>);
 
-/// The cache key for the rustls configuration of a certificate that is added after the start. A renewed certificate has the same
+/// The cache key for the rustls configuration of a certificate that is added after the start. A renewed certificate has the same cache
 /// key as the old one.
 #[derive(Debug, PartialEq, Eq, Hash)]
 enum Slot {
@@ -293,7 +293,8 @@ impl ListenerTls {
         self.serves_senders && issued.is_some_and(|(name, _)| self.issued.get_rsa(name).is_some())
     }
 
-    /// The RSA certificate that is made on demand, if it belongs to the chosen certificate.
+    /// The RSA certificate that is generated on demand, as a substitute for `chosen`. Only the listener's first certificate has such a
+    /// substitute.
     ///
     /// TLSA records are not consulted: the client cannot use the chosen certificate, so its handshake would fail without this one.
     async fn lazy_rsa_beside(&self, chosen: &Certificate) -> Option<ConfiguredCertificate> {

@@ -12,11 +12,12 @@ use rustls::{AlertDescription, Error, PeerIncompatible, PeerMisbehaved, server::
 use super::{Certificate, offer};
 use crate::log_rate::LogRate;
 
-/// The lines that the log gets for one cause in [`LOG_PERIOD`].
+/// The most log lines about one cause of failed handshakes in each [`LOG_PERIOD`].
 const LINES_PER_CAUSE: u32 = 10;
 const LOG_PERIOD: Duration = Duration::from_secs(60);
 
-/// Each cause has a rate of its own, so that a flood with one cause does not hide a device with another cause.
+/// The rate limit of log lines for each cause of failed handshakes. The limits are separate, so that a flood with one cause does not hide
+/// a device with another cause.
 static LOG_RATES: Mutex<BTreeMap<Mismatch, LogRate>> = Mutex::new(BTreeMap::new());
 
 /// The reason why a client and a listener cannot agree on TLS parameters.
@@ -153,7 +154,8 @@ pub fn log_failed_handshake(peer: &dyn Display, why: &io::Error) -> Option<&'sta
     cause
 }
 
-/// If a failure gets a line in the log, returns the number of failures with this cause since the previous line.
+/// Counts a failed handshake. If the rate limit allows a log line, returns the number of failures with this cause since the previous
+/// line.
 fn admit_line(mismatch: Mismatch) -> Option<u64> {
     let new_rate = || LogRate::new(LINES_PER_CAUSE, LOG_PERIOD);
     LOG_RATES.lock().entry(mismatch).or_insert_with(new_rate).admit()

@@ -33,7 +33,7 @@ impl TicketKeys {
         self.in_period(Clock::system().timestamp().as_millis() / 1000 / u64::from(PERIOD_SECONDS))
     }
 
-    /// Continues with the keys of another process.
+    /// Replaces the session ticket keys with the keys of another process, so that its tickets stay valid.
     pub fn import(&self, secrets: TicketSecrets) {
         *self.0.lock() = secrets;
     }

@@ -1,4 +1,5 @@
-//! Finds the first lines of IMAP commands and replies. With literals they span lines and turns, and the rest is not shown.
+//! Finds the first lines of IMAP commands and replies. A command or reply with literals spans several lines and reads, and a trace shows
+//! only its first line.
 
 use super::{
     MAX_REPLY_LINES, TracedProtocol,

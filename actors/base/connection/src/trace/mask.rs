@@ -18,7 +18,7 @@ const MANAGESIEVE: &str = "CAPABILITY STARTTLS LOGOUT NOOP UNAUTHENTICATE HAVESP
 const IMAP: &str = "APPEND CAPABILITY CHECK CLOSE COMPRESS COPY CREATE DELETE DELETEACL ENABLE EXAMINE EXPUNGE FETCH \
     GETACL GETMETADATA GETQUOTA GETQUOTAROOT ID IDLE LIST LISTRIGHTS LOGOUT LSUB MOVE MYRIGHTS NAMESPACE NOOP NOTIFY RENAME \
     REPLACE SEARCH SELECT SETACL SETQUOTA SORT STARTTLS STATUS STORE SUBSCRIBE THREAD UID UNSELECT UNSUBSCRIBE XLIST";
-/// A FETCH reply is cut after the first of these. Metadata may be secret, too.
+/// A trace cuts a FETCH reply after the first of these item names, because message content follows. Metadata may be secret, too.
 const PRIVATE: [&str; 8] = [
     "BODY",
     "BINARY",
@@ -29,7 +29,7 @@ const PRIVATE: [&str; 8] = [
     "PREVIEW",
     "METADATA",
 ];
-/// SASL mechanisms. Anything else after AUTH may be a password.
+/// The names of SASL mechanisms, which a trace may show after AUTH. Any other word there may be a password.
 const MECHANISMS: &str = "PLAIN LOGIN CRAM-MD5 DIGEST-MD5 SCRAM-SHA-1 SCRAM-SHA-1-PLUS SCRAM-SHA-256 \
     SCRAM-SHA-256-PLUS EXTERNAL OAUTHBEARER XOAUTH2";
 
@@ -56,7 +56,7 @@ pub(super) fn command(protocol: TracedProtocol, line: &[u8]) -> String {
         }
         TracedProtocol::ManageSieve => MANAGESIEVE,
     };
-    // Commands do not begin with a space.
+    // A line that begins with a space is no command, so it may be a password.
     if has_word(open, verb) && text.starts_with(verb) {
         return shown(text);
     }

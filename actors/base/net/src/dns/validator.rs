@@ -179,7 +179,8 @@ impl Validator {
         validates
     }
 
-    /// The part of the answer that signatures prove. If that ends with an alias, its target must be looked up.
+    /// Looks up a query, and returns only the records that DNSSEC signatures prove. If these end with a CNAME, the caller must look up
+    /// its target.
     async fn verify(&self, query: &Query) -> Result<DnsResponse, NetError> {
         let (mut response, denial) = self.verify_signatures(query.clone()).await?;
 
@@ -204,7 +205,8 @@ impl Validator {
         Ok(with_proof(response, Proof::Secure))
     }
 
-    /// A response in which the records with a valid signature are marked, and what hickory makes of its NSEC or NSEC3 records.
+    /// Has hickory verify a lookup. Returns the response, in which validly signed records are marked, and hickory's verdict on its NSEC
+    /// or NSEC3 records.
     async fn verify_signatures(&self, query: Query) -> Result<(DnsResponse, Proof), NetError> {
         match self.verifier.send(request(query)).first_answer().await {
             Ok(response) => Ok((response, Proof::Secure)),
@@ -320,7 +322,7 @@ fn with_proof(mut response: DnsResponse, proof: Proof) -> DnsResponse {
     response
 }
 
-/// The aliases from the name of the query on, and the records at their end, as far as they are proven.
+/// The chain of CNAME records that begins at the queried name, and the records at its end, as far as DNSSEC proves them.
 fn proven_records(query: &Query, response: &Message) -> Vec<Record> {
     let mut proven = Vec::new();
     let mut name = query.name();

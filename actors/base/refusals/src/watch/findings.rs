@@ -12,7 +12,7 @@ use store::view::View;
 use super::record::{FailedLogin, OldLogin, OldRecipient, Record, Tally, is_lost};
 use crate::Refusals;
 
-/// The state of the watch after an adoption.
+/// What has been refused since a migration with `adopt`, although it worked on the old server.
 #[non_exhaustive]
 pub struct WatchReport {
     /// When the watch ends.
@@ -45,7 +45,7 @@ type Remedy = (String, String);
 type Renames = BTreeMap<String, String>;
 
 impl WatchReport {
-    /// The report of this node; `None` if no watch is running.
+    /// This node's report on refusals since a migration; `None` if no migration is being watched.
     ///
     /// # Errors
     /// When the file of the watch cannot be read.
@@ -136,7 +136,7 @@ fn find_renames(record: &Record, directory: &DirectorySnapshot, view: &View) -> 
             continue;
         };
 
-        // The first holder of the address is the account that came from the old site.
+        // If several accounts have had this address, the earliest is the account that was migrated from the old server.
         let mut holders = former_holders(view, tenant, &address)?;
         holders.sort_by_key(|holder| holder.until);
         if let Some(present) = holders

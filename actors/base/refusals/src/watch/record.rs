@@ -33,7 +33,7 @@ const NAMES_OF_A_GUESSER: usize = 3;
 /// The most clients whose failed login names are remembered. Above this, all are forgotten.
 const MAX_FAILING_CLIENTS: usize = 10_000;
 
-/// What `adopt` sends.
+/// The logins and recipients that worked on the old server, as `adopt` sends them.
 #[derive(Deserialize)]
 pub(super) struct OldSite {
     logins: Vec<OldLogin>,
@@ -49,7 +49,7 @@ pub(super) struct OldLogin {
     clients: Vec<IpAddr>,
     /// The clients that have used the login on port 25.
     clients_on_port_25: Vec<IpAddr>,
-    /// The tenant of the account's domain at the switch.
+    /// The tenant of the account's domain at the time of `adopt --switch`.
     #[serde(default)]
     tenant: Option<TenantId>,
 }
@@ -59,7 +59,7 @@ pub(super) struct OldRecipient {
     pub(super) address: String,
     /// The addresses to which the recipient's mail went. For a mailbox, that is its own address.
     pub(super) targets: Vec<String>,
-    /// The tenant of the recipient's domain at the switch.
+    /// The tenant of the recipient's domain at the time of `adopt --switch`.
     #[serde(default)]
     tenant: Option<TenantId>,
 }
@@ -313,7 +313,8 @@ pub(super) const fn is_lost(resolution: &Resolution) -> bool {
     )
 }
 
-/// The name as the client has written it, so that a change of `auth.default_domain` does not change the key.
+/// The map key for a login name: the name as the client has written it, in lower case, so that a change of `auth.default_domain` does not
+/// change the key.
 fn login_key(name: &LoginName) -> String {
     name.to_string().to_lowercase()
 }

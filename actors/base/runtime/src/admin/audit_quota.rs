@@ -19,7 +19,7 @@ impl AdminContext {
     /// # Errors
     /// When the quota of the caller is used up.
     pub fn count_record(&self, caller: &Caller, bytes: usize) -> Result<(), Problem> {
-        // A stopped server has no quota service, and needs none: only operators can use it.
+        // A stopped server has no quota service, and needs none: only operators can run operations on a stopped server.
         let Ok(AuditQuota(count)) = self.service::<AuditQuota>() else {
             return Ok(());
         };

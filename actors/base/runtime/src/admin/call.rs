@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 
 use super::{Bodies, Caller, Download, Input};
 
-/// The most parts of an answer that are buffered for a slow reader. After that, the operation waits.
+/// The most pieces of a streamed answer that are buffered for a slow reader. After that, the operation waits.
 const WAITING_PARTS: usize = 16;
 
 /// One call of an operation.
@@ -24,7 +24,7 @@ pub struct Call {
     pub reason: Option<String>,
     /// Whether a change is only to be checked.
     pub is_dry_run: bool,
-    /// Where parts of a long answer go.
+    /// The channel to the client for the pieces of a long, streamed answer.
     pub output: Output,
     /// The bodies of a call over HTTP, or its input on the socket.
     pub bodies: Option<Bodies>,
@@ -92,7 +92,7 @@ impl Output {
         (Self(sender), receiver)
     }
 
-    /// Sends a part of the answer; it has the type of the answer.
+    /// Streams one piece of a long answer to the client. The piece has the operation's answer type.
     ///
     /// # Errors
     /// When the client has disconnected.
@@ -106,7 +106,7 @@ impl Output {
         self.0.send(line).await.map_err(|_| Disconnected)
     }
 
-    /// Sends a part from a thread that may block.
+    /// Streams one piece of a long answer to the client, from a thread that may block.
     pub fn part_blocking(&self, part: impl Serialize) -> Result<(), Disconnected> {
         let line = to_line(&Frame::Part(part));
         self.0.blocking_send(line).map_err(|_| Disconnected)

@@ -39,7 +39,7 @@ pub enum Reach {
     Tenant(TenantId),
     /// Some domains of a tenant.
     Domains(TenantId, Arc<[DomainName]>),
-    /// The account that has this address now.
+    /// One account: the account that has this address now.
     Account(TenantId, EmailAddress),
 }
 
@@ -70,7 +70,7 @@ impl fmt::Display for Caller {
 }
 
 impl Reach {
-    /// The level of this reach, to compare with the level that a route requires.
+    /// The level (server, tenant, domain or account) that the caller may administer, to compare with the level that a route requires.
     pub const fn level(&self) -> Level {
         match self {
             Self::Server => Level::Server,
@@ -88,7 +88,7 @@ impl Reach {
         }
     }
 
-    /// Whether this reach includes a domain, assuming that the domain belongs to the caller's tenant.
+    /// Whether the caller may administer a domain, assuming that the domain belongs to the caller's tenant.
     pub fn has_domain(&self, domain: &DomainName) -> bool {
         match self {
             Self::Server | Self::Tenant(_) => true,
@@ -97,7 +97,7 @@ impl Reach {
         }
     }
 
-    /// Whether this reach includes an address, assuming that the address belongs to the caller's tenant.
+    /// Whether the caller may administer an address, assuming that the address belongs to the caller's tenant.
     pub fn has_address(&self, address: &EmailAddress) -> bool {
         match self {
             Self::Server | Self::Tenant(_) => true,

@@ -81,8 +81,8 @@ impl<'c> Change<'c> {
         self
     }
 
-    /// Adds a parameter to the receipt, for a fact that is not among the names and switches of the request. The web pages word
-    /// their confirmation from the parameters. The value must not be a secret.
+    /// Adds a parameter to the receipt (the confirmation of the change in the answer), for a fact that is not among the names and
+    /// switches of the request. The web pages word their confirmation from the parameters. The value must not be a secret.
     #[must_use]
     pub fn with(mut self, name: &str, value: impl Into<Value>) -> Self {
         self.parameters.insert(name.to_owned(), value.into());

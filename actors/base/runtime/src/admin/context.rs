@@ -21,7 +21,7 @@ use crate::{
     node::Node,
 };
 
-/// What an operation may use. Copies share everything.
+/// The store, the configuration and the services that an administration operation may use. Copies share everything.
 #[derive(Clone)]
 pub struct AdminContext {
     /// Store, clock, ids and threads.
@@ -65,7 +65,7 @@ impl AdminContext {
         }
     }
 
-    /// The same context with the services of a running server.
+    /// Returns this context with the services of a running server added.
     #[must_use]
     pub fn with(self, services: RunningServices) -> Self {
         Self {
@@ -74,7 +74,7 @@ impl AdminContext {
         }
     }
 
-    /// The same context with a store that shows only one tenant, or all again.
+    /// Returns a copy of this context whose store shows only one tenant, or all tenants with `None`.
     #[must_use]
     pub fn of_tenant(&self, tenant: Option<TenantId>) -> Self {
         let mut context = self.clone();

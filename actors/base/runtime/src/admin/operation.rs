@@ -134,7 +134,8 @@ impl Registered {
         self.has_input
     }
 
-    /// Lets restricted tokens call the operation. The operation must then keep to the caller's restriction itself.
+    /// Lets restricted tokens, which may use only a part of an account, call the operation. The operation must then keep to the caller's
+    /// restriction itself.
     #[must_use]
     pub const fn for_restricted(mut self) -> Self {
         self.takes_restricted = true;

@@ -1,4 +1,5 @@
-//! The `code` and the `parameters` of a receipt, from which programs learn what has changed without reading its text.
+//! The `code` and the `parameters` of a receipt (the confirmation of a change in an operation's answer), from which programs learn what
+//! has changed without reading its text.
 //!
 //! The code names the operation. The parameters are the names and switches in its request, and what the operation adds with
 //! [`Change::with`](super::Change::with). The structs `Receipt`, `Changed` and `Call` are released and can get no new field, so
@@ -18,28 +19,31 @@ use super::OperationFuture;
 
 pub(super) type Parameters = Map<String, Value>;
 
-/// The formats of fields that name something. Any other text, such as a URL or a hash, may be a secret or private.
+/// The schema formats of request fields that name an object, and so may be repeated in the confirmation of a change. Any other text, such
+/// as a URL or a hash, may be a secret or private.
 const NAME_FORMATS: [&str; 16] = [
     "account", "actor", "address", "alias", "domain", "folder", "group", "identity", "level", "list", "name",
     "network", "script", "sender", "session", "tenant",
 ];
 
-/// The longest list in a receipt's parameters. A longer list is replaced by its count. The answer for an `Idempotency-Key` is kept
-/// only if it is not much larger than its request.
+/// The longest list in the parameters of a receipt (the confirmation of a change). A longer list is replaced by its count. The answer for
+/// an `Idempotency-Key` is kept only if it is not much larger than its request.
 const MAX_LISTED: usize = 20;
 
 tokio::task_local! {
-    /// The parameters that the running operation has added, by the id of their receipt. An operation may make several changes.
+    /// The parameters that the running operation has added, by the id of the receipt (the confirmation of a change) that will show them.
+    /// An operation may make several changes.
     static ADDED: RefCell<HashMap<String, Parameters>>;
 }
 
 /// Keeps the parameters of a change until its operation answers.
 pub(super) fn remember(receipt_id: &str, parameters: Parameters) {
-    // SCIM, JMAP and the login pages make changes outside of an operation. They show no receipt, so they need no parameters.
+    // SCIM, JMAP and the login pages make changes outside of an operation. They return no receipt (confirmation of the change), so they
+    // need no parameters.
     _ = ADDED.try_with(|added| added.borrow_mut().insert(receipt_id.to_owned(), parameters));
 }
 
-/// Wraps an operation, so that the receipt in its answer gets a code and parameters.
+/// Wraps an operation, so that the receipt (the confirmation of the change) in its answer gets a code and parameters.
 pub(super) fn with_code<'a>(
     command: &CommandSchema,
     request: &Map<String, Value>,
@@ -56,8 +60,8 @@ pub(super) fn with_code<'a>(
 
 /// The fields of a request that cannot hold a secret.
 fn given_parameters(command: &CommandSchema, request: &Map<String, Value>) -> Parameters {
-    // Listing the fields builds a schema, which is slow. Read-only operations skip that: among them, only `check store` has a
-    // receipt.
+    // Listing the fields builds a schema, which is slow. Read-only operations skip that: among them, only `check store` has a receipt (a
+    // confirmation of a change) in its answer.
     if command.spec.effect == Effect::Reads {
         return Parameters::new();
     }
@@ -78,7 +82,8 @@ fn is_name_or_switch(field: &Field) -> bool {
     }
 }
 
-/// Finds the receipt of an answer without building all of its values, which may be a long list or a message.
+/// Parses only the member `receipt` (the confirmation of a change) of an operation's answer, and skips the other values, which may be a
+/// long list or a message.
 #[derive(Deserialize)]
 struct AnswerWithReceipt {
     receipt: ReceiptWithId,
@@ -89,7 +94,8 @@ struct ReceiptWithId {
     id: String,
 }
 
-/// Adds the code and the parameters to the receipt in an answer. An answer without a receipt is returned unchanged.
+/// Adds the code and the parameters to the receipt (the confirmation of a change) in an answer. An answer without a receipt is returned
+/// unchanged.
 fn add_code(answer: JsonAnswer, operation: &str, mut parameters: Parameters) -> Result<JsonAnswer, Problem> {
     let Ok(AnswerWithReceipt { receipt }) = serde_json::from_str(answer.get()) else {
         return Ok(answer);

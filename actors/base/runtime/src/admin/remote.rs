@@ -35,7 +35,7 @@ const BATCH_BYTES: usize = 256 << 10;
 /// How an operation ends.
 pub type OperationResult = Result<(Exit, JsonAnswer), Problem>;
 
-/// Runs the operation of a name on this node.
+/// A function that runs an operation, given by its name, on this node.
 pub type RunByName =
     for<'a> fn(&'a AdminContext, &'a Call, &'a str, &'a Map<String, Value>) -> BoxFuture<'a, OperationResult>;
 
@@ -159,7 +159,8 @@ impl ServedOperations {
     }
 }
 
-/// The operation begins with the first poll, so nothing is changed if the answer to its start is lost.
+/// Runs an operation for another node, and answers that node's polls with the output. The operation begins only with the first poll, so
+/// nothing is changed if the answer to the start request is lost.
 async fn answer_polls(
     context: AdminContext,
     run: RunByName,

@@ -1,4 +1,4 @@
-//! Which job of a pool runs next. Each tenant has a lane, and so has the server's own work.
+//! Which job of a pool runs next. Each tenant has a lane (a queue of jobs), and so has the server's own work.
 //!
 //! A free thread goes to the lane that has the fewest running jobs. A running job cannot be interrupted, so a lane gets its first
 //! threads even when others occupy the whole pool. A tenant that is alone can use the whole pool.
@@ -9,7 +9,7 @@ use message::id::TenantId;
 
 use super::Job;
 
-/// The number of threads that each lane gets even when the pool is full.
+/// The number of threads that each lane (the job queue of one tenant) gets even when the pool is full.
 const GUARANTEED_THREADS: usize = 2;
 
 /// The most threads beyond the limit of the pool. They are borrowed from the runtime, which has 512 for all pools.
@@ -17,9 +17,9 @@ const MAX_EXTRA_THREADS: usize = 64;
 
 #[derive(Default)]
 pub(super) struct Lanes {
-    /// The lanes that have waiting or running jobs, by tenant.
+    /// The lanes (job queues) that have waiting or running jobs, by tenant.
     lanes: BTreeMap<Option<TenantId>, Lane>,
-    /// The number of running jobs in all lanes.
+    /// The number of running jobs of all tenants together.
     pub(super) running: usize,
 }
 

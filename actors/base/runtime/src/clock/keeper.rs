@@ -1,4 +1,5 @@
-//! The keeper of the clock: looks for jumps while nothing else reads the time, and saves the steady time.
+//! The keeper of the clock: looks for jumps while nothing else reads the time, and saves the steady time (the wall time that ignores such
+//! jumps).
 //!
 //! Supervised by the root (permanent). Its death loses nothing: the steady time belongs to the process.
 
@@ -24,7 +25,7 @@ pub struct Args {
     pub data: PathBuf,
 }
 
-/// The actor that watches for clock jumps and saves the steady time.
+/// The actor that watches for clock jumps, and saves the steady time (the wall time that ignores such jumps).
 pub struct ClockKeeper;
 
 /// The state of the [`ClockKeeper`].
@@ -61,7 +62,8 @@ impl Actor for ClockKeeper {
     }
 }
 
-/// Reads the clock periodically, and saves the steady time whenever the saved one is out of date.
+/// Reads the clock periodically, and saves the steady time (the wall time that ignores clock jumps) whenever the saved one is out of
+/// date.
 async fn watch(args: Args) {
     let mut saved: Option<SteadyTime> = None;
     let mut is_failing = false;

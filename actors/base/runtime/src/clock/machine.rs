@@ -19,7 +19,8 @@ const UPTIME: ClockId = ClockId::CLOCK_MONOTONIC;
 
 /// Milliseconds since the boot. They are read through libc, where the tests that let time pass can change them.
 pub(super) fn uptime_millis() -> u64 {
-    // Every supported kernel has this clock. Without it the steady time would stand still, which raises the alert.
+    // Every supported kernel has this clock. Without it, the time that is derived from the uptime would stand still, which raises the
+    // alert about a clock jump.
     let uptime = UPTIME.now().map_or(Duration::ZERO, Duration::from);
     u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX)
 }

@@ -1,4 +1,4 @@
-//! Keeps the steady time across restarts, in a file of the data directory.
+//! Keeps the steady time (the wall time that ignores clock jumps) across restarts, in a file of the data directory.
 //!
 //! The file describes this machine, so it is in no backup, and each node of a cluster has its own. A server that cannot read or write
 //! it runs on: it then believes the system's time at its start.
@@ -19,7 +19,7 @@ pub const FILE_NAME: &str = "clock.json";
 
 const MAX_FILE_BYTES: u64 = 4096;
 
-/// Held while the file is written. The keeper and `clock accept` both write it, and the later state must win.
+/// Held while the file is written. The actor `ClockKeeper` and `clock accept` both write it, and the later state must win.
 static WRITING: Mutex<()> = Mutex::new(());
 
 #[derive(Serialize, Deserialize)]
@@ -34,7 +34,8 @@ impl Record {
     }
 }
 
-/// Continues the steady time of the last server in this data directory. Call it before anything acts on the time. Blocks.
+/// Continues the steady time (the wall time that ignores clock jumps) that the last server has saved in this data directory. Call it
+/// before anything acts on the time. Blocks.
 pub fn resume(clock: Clock, data: &Path) {
     load(clock, data);
 
@@ -44,7 +45,8 @@ pub fn resume(clock: Clock, data: &Path) {
     }
 }
 
-/// Continues the steady time that a data directory has saved, and writes nothing: for a command while no server runs. Blocks.
+/// Continues the steady time (the wall time that ignores clock jumps) that a data directory has saved, and writes nothing: for a command
+/// while no server runs. Blocks.
 pub fn load(clock: Clock, data: &Path) {
     match read(data) {
         Ok(record) => continue_from(clock, record),
@@ -56,7 +58,7 @@ pub fn load(clock: Clock, data: &Path) {
 }
 
 /// Continues the steady time of another data directory, if that time was saved since the last boot. Returns whether the time was
-/// continued. A record from before the boot would only raise a doubt about the downtime. Blocks.
+/// continued. A record from before the boot would only make the downtime look like a clock jump. Blocks.
 #[must_use]
 pub fn load_if_of_this_boot(clock: Clock, data: &Path) -> bool {
     let Some(record) = read(data).ok().filter(Record::is_of_this_boot) else {
@@ -66,7 +68,7 @@ pub fn load_if_of_this_boot(clock: Clock, data: &Path) -> bool {
     true
 }
 
-/// Writes the steady time durably, and returns what was written. Blocks.
+/// Writes the steady time (the wall time that ignores clock jumps) durably, and returns what was written. Blocks.
 pub(super) fn save(clock: Clock, data: &Path) -> io::Result<Option<SteadyTime>> {
     let _writing = WRITING.lock();
     let Some((_, steady)) = clock.observe() else {

@@ -24,13 +24,13 @@ impl Node {
             .unwrap_or(true)
     }
 
-    /// A child that runs only on the leader. It may outlast the leadership by some seconds, so its commands must be safe to repeat,
-    /// and effects outside the store need a [`SendPermit`].
+    /// Wraps a supervised actor so that it runs only on the leader. The actor may outlast the leadership by some seconds, so its commands
+    /// must be safe to repeat, and effects outside the store need a [`SendPermit`].
     pub fn on_leader(&self, child: impl Into<Child>) -> Child {
         self.depending_on_role(child.into(), false)
     }
 
-    /// A child that runs on all nodes, and starts afresh when [`Self::is_leading`] has changed.
+    /// Wraps a supervised actor so that it runs on all nodes, and restarts whenever [`Self::is_leading`] has changed.
     pub fn restarted_with_role(&self, child: impl Into<Child>) -> Child {
         self.depending_on_role(child.into(), true)
     }
@@ -51,7 +51,7 @@ impl Node {
                     if was_leading {
                         node.finish_sending().await;
                     }
-                    // The leadership may have returned meanwhile.
+                    // This node may have regained its previous role, leader or not, during the wait.
                     if node.is_leading() != was_leading {
                         return;
                     }
@@ -78,8 +78,8 @@ impl Node {
         }
     }
 
-    /// Waits until all confirmed permits are dropped, for ten seconds at most. If this is called between the end of `leading` and a
-    /// handover, the next leader sends no message a second time.
+    /// Waits until the deliveries in their final step have ended (all confirmed [`SendPermit`]s are dropped), for ten seconds at most. If
+    /// this is called between the end of `leading` and a handover, the next leader sends no message a second time.
     pub async fn finish_sending(&self) {
         if timeout(FINISH_LIMIT, self.sending.closed()).await.is_err() {
             tracing::warn!(target: "angarium::queue", "deliveries have not ended with the leadership; their messages may be sent again");
@@ -112,7 +112,7 @@ impl SendPermit {
         false
     }
 
-    /// Whether [`Self::confirm`] has failed.
+    /// Whether this permit to send mail is no longer valid, because [`Self::confirm`] has failed.
     pub const fn has_expired(&self) -> bool {
         self.cluster.is_some() && self.term.is_none()
     }

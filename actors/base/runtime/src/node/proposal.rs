@@ -21,7 +21,8 @@ impl Node {
         Proposal::new(id, time_of(&command, &self.clock), command)
     }
 
-    /// Like [`Spooled::generated`]: the message is due at once, and a clock that is behind does not shorten its life in the queue.
+    /// Makes the queue record of a message that the server has written, like [`Spooled::generated`]: the message is due at once, and a
+    /// clock that is behind does not shorten its life in the queue.
     #[must_use]
     pub fn generated_message(&self, tenant: TenantId, id: MessageId, blob: &BlobRef) -> Spooled {
         let due = self.clock.timestamp();
@@ -44,8 +45,8 @@ fn time_of(command: &Command, clock: &Clock) -> Timestamp {
     }
 }
 
-/// Whether data is deleted for good some time after this command: mail that comes into a folder or is deleted, a deleted account,
-/// or an object in the bucket that is no longer used.
+/// Whether this command starts a retention period, after which data is deleted for good. This applies to mail that comes into a folder or
+/// is deleted, a deleted account, or an object in the bucket that is no longer used.
 fn starts_retention(command: &Command) -> bool {
     match command {
         Command::Batch(Batch(commands)) => commands.iter().any(starts_retention),

@@ -133,7 +133,7 @@ impl From<Loaded> for InUse {
     }
 }
 
-/// Loads the configuration in use, so that only what it refers to is read again.
+/// A loader that returns the configuration in use unchanged. A reload with this loader reads only the files that the settings name again.
 impl Loader for Mutex<InUse> {
     fn load(&self) -> Result<Loaded, Vec<String>> {
         Ok(self.lock().loaded.clone())
