@@ -21,7 +21,8 @@ use crate::{
 /// How many bytes of entries the leader's own disk may lag behind the followers' disks. These entries are kept in memory.
 const MAX_UNSYNCED_OCTETS: u64 = 128 << 20;
 
-/// The number of the last batch of each process. Batches up to that number are duplicates, or their callers have given up.
+/// The sequence number of the last batch of commands from each process, by node and run. Batches up to that number are duplicates, or
+/// their callers have given up.
 type LastBatches = BTreeMap<(NodeId, u64), u64>;
 
 pub(crate) async fn run(shared: Arc<Shared>) -> io::Result<()> {
@@ -51,7 +52,7 @@ pub(crate) async fn run(shared: Arc<Shared>) -> io::Result<()> {
     }
 }
 
-/// Makes an entry of the batches that wait. Blocks.
+/// Evaluates the waiting batches of store commands, and encodes the result as one log entry. Blocks.
 fn evaluate(shared: &Shared, term: u64, mut last: LastBatches) -> io::Result<Option<(Bytes, LastBatches)>> {
     let replica = shared.local.store.replica();
     let mut evaluation = replica.evaluate().map_err(io::Error::other)?;

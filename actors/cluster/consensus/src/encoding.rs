@@ -40,11 +40,12 @@ pub(crate) struct Encoded(pub(crate) Bytes);
 pub(crate) enum Content {
     /// The writes of a group of batches, and the answers for each batch.
     Group(EvaluatedGroup, Vec<(BatchOrigin, TaskAnswers)>),
-    /// Nodes that wait for this mark take a view of their store.
+    /// A marker entry with an id. Nodes that wait for this id take a view of their store at this entry, so that the stores can be
+    /// compared.
     Mark(u64),
 }
 
-/// Where a batch of tasks comes from.
+/// Which process has sent a batch of store commands to the leader.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct BatchOrigin {
     pub(crate) node: NodeId,
@@ -52,7 +53,7 @@ pub(crate) struct BatchOrigin {
     pub(crate) run: u64,
     /// The batch's sequence number within its process.
     pub(crate) number: u64,
-    /// Whether the node has streams of events.
+    /// Whether the sending node has subscribers to event streams.
     pub(crate) has_subscribers: bool,
 }
 
@@ -100,11 +101,12 @@ pub(crate) enum Request {
         to: NodeId,
         last: Option<LogPosition>,
     },
-    /// The leader's log begins after this index. Succeeds once the store of the receiver has applied that index.
+    /// Tells a follower that the leader has purged its log up to this index. Succeeds once the store of the receiver has applied that
+    /// index.
     Purged { vote: Ballot, index: u64 },
-    /// Answered with the index that a read must wait for.
+    /// Asks the leader for Raft's read index: the log index that a node must have applied before it reads.
     ReadIndex,
-    /// Tasks that may be committed in this term only. Answered with whether they could be decoded.
+    /// Forwards store commands to the leader, which may commit them in this term only. Answered with whether they could be decoded.
     Propose {
         term: u64,
         origin: BatchOrigin,

@@ -41,13 +41,13 @@ use crate::{
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 const CHECKPOINT_OCTETS: u64 = 64 << 20;
 
-/// The time in which other nodes can still fetch entries that are to be wiped.
+/// The delay before log entries are wiped from the disk, in which other nodes can still fetch them.
 const WIPE_DELAY: Duration = Duration::from_secs(5);
 
 /// After this many bytes of applied entries, the disk is told to start writing the store's changes.
 const WRITEBACK_OCTETS: u64 = 1 << 20;
 
-/// How long a change of the members, or a mark, may take. It can still be committed later.
+/// The timeout for committing a membership change, or a marker entry for comparing the stores. The entry can still be committed later.
 const CHANGE_LIMIT: Duration = Duration::from_secs(30);
 
 #[expect(
@@ -241,7 +241,7 @@ impl Consensus {
         *self.shared.held_after.lock() = index;
     }
 
-    /// The index after which the log would begin if only the retention counted.
+    /// The index after which the log would begin if only the setting `log_retention` counted, and no entries were held for other nodes.
     #[must_use]
     pub fn retained_after(&self) -> u64 {
         let log = &self.shared.local.storage.log;
@@ -297,7 +297,7 @@ impl Consensus {
         }
     }
 
-    /// A view of the store at the [mark](Self::mark) with this id, which must be committed after the call.
+    /// A view of the store at the [marker entry](Self::mark) with this id in the log. That entry must be committed after the call.
     pub fn view_at_mark(&self, id: u64) -> impl Future<Output = io::Result<View>> + Send + use<> {
         let (sender, view) = oneshot::channel();
         let mut marks = self.shared.local.marks.lock();

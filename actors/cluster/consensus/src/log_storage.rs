@@ -78,7 +78,8 @@ impl LogStorage {
         Ok(records.first().map(|record| record.position).or(purged))
     }
 
-    /// Makes the log continue a store, which may come from a snapshot.
+    /// Aligns the log with a store whose last applied entry is `stored`, so that the log continues after that entry. The store may come
+    /// from a snapshot.
     pub(crate) async fn continue_after(&mut self, stored: LogPosition, node: NodeId) -> io::Result<()> {
         if self
             .read_vote()
@@ -88,7 +89,7 @@ impl LogStorage {
             self.save_vote(&VoteOf::<Types>::new(stored.term, node)).await?;
         }
         if self.position_at(stored.index).await? != Some(stored) {
-            // Entries from here on contradict a committed one.
+            // The log's entries from this index on contradict a committed entry that the store has applied.
             self.log.truncate(stored.index);
             self.log.purge(stored);
         }

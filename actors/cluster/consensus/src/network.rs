@@ -36,7 +36,7 @@ pub enum Lane {
     Entries,
     /// Votes, heartbeats and read indexes.
     Control,
-    /// Tasks that a follower forwards to the leader.
+    /// Store commands that a follower forwards to the leader.
     Proposals,
 }
 
@@ -58,7 +58,7 @@ pub(crate) struct Link {
     network: Network,
     to: NodeId,
     lane: Lane,
-    /// The last index that the store of the node is known to have.
+    /// The last log index that the other node's store is known to have applied.
     applied: u64,
 }
 
@@ -146,7 +146,8 @@ impl RaftNetworkV2<Types> for Link {
             // openraft would postpone the purge for as long as a slow node still reads these entries.
             return Err(failed("the node is further behind than the log is kept"));
         }
-        // After a rebuild, openraft begins at the start of the log. The node only has to confirm what it has.
+        // After the other node's store was rebuilt from a snapshot, openraft sends the log from its start. Leave out entries that the
+        // node has applied; it only has to confirm them.
         let known = request
             .entries
             .last()

@@ -1,4 +1,4 @@
-//! Sends the tasks of this node to the leader, one batch at a time, so that they keep their order.
+//! Sends the store commands (tasks) of this node to the leader, one batch at a time, so that they keep their order.
 
 use std::{io, sync::Arc, time::Duration};
 

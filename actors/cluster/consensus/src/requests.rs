@@ -184,8 +184,9 @@ fn note_contact(shared: &Shared, leader: Ballot, committed: u64) {
     }
 }
 
-/// The leader that has handed over to a candidate, if this node follows it. A successor stands in the next term, and a term
-/// has one leader, so the request need not name it. A delayed handover of an earlier leader does not end the lease of a later one.
+/// The leader that is handing its leadership over to `candidate`, if this node follows that leader. A successor stands in the next term,
+/// and a term has one leader, so the request need not name it. A delayed handover of an earlier leader does not end the lease of a later
+/// one.
 fn handing_over(shared: &Shared, candidate: Ballot) -> Option<Ballot> {
     let leader = Ballot::from(shared.metrics(|it| it.vote));
     (leader.is_elected && leader.term + 1 == candidate.term).then_some(leader)

@@ -78,7 +78,7 @@ pub enum RaftFailure {
     Fatal(String),
 }
 
-/// Tasks that wait for the committer of a term.
+/// A batch of store commands that waits for the leader to evaluate and commit it in the given term.
 pub(crate) struct Submitted {
     pub(crate) term: u64,
     pub(crate) origin: BatchOrigin,
@@ -105,15 +105,15 @@ pub(crate) struct Shared {
     pub(crate) local: Arc<ReplicatedStore>,
     pub(crate) network: Network,
     pub(crate) settings: RaftSettings,
-    /// At most one batch of each node, the oldest first.
+    /// The batches of store commands that wait for the leader's committer: at most one of each node, the oldest first.
     pub(crate) inbox: Mutex<VecDeque<Submitted>>,
     pub(crate) inbox_filled: Notify,
     pub(crate) contact: Mutex<Option<Contact>>,
     /// When this node last had a leader, or else when it started.
     pub(crate) led_at: Mutex<Instant>,
-    /// The store has everything that was committed at this time.
+    /// The latest time such that the local store has applied everything that was committed by then.
     pub(crate) current_at: Mutex<Option<Instant>>,
-    /// When the committer began to evaluate the current group; `None` while it evaluates none.
+    /// When the committer began to evaluate the current group of commands; `None` while it evaluates none.
     pub(crate) evaluating_since: Mutex<Option<Instant>>,
     /// The last handover that this node has begun.
     pub(crate) handover: Mutex<Option<Handover>>,
@@ -134,7 +134,7 @@ impl Shared {
         read(&self.raft.metrics().borrow_watched())
     }
 
-    /// See [`RaftStatus::leader`].
+    /// The leader with which this node is in contact, as its vote. See [`RaftStatus::leader`].
     pub(crate) fn leader(&self) -> Option<Ballot> {
         let lease = self.settings.lease();
         let term = self.metrics(|it| it.current_term).max(self.local.last().term);

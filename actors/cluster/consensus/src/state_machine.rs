@@ -35,7 +35,7 @@ use crate::{
     log_storage::{LogStorage, READ_OCTETS, blocking},
 };
 
-/// How much of the log a store has.
+/// The last log entry that a store has applied, with the cluster's members at that point.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct StorePosition {
     pub(crate) last: LogPosition,
@@ -52,21 +52,21 @@ pub(crate) struct Applied {
     pub(crate) position: StorePosition,
     /// The bytes of entries that were applied since the process started.
     pub(crate) octets: u64,
-    /// The last batch of this process that was committed.
+    /// The sequence number of this process's last committed batch of commands, and the answers to those commands.
     pub(crate) answers: Option<(u64, TaskAnswers)>,
 }
 
 /// The store of a node and its position.
 pub(crate) struct ReplicatedStore {
     pub(crate) node: NodeId,
-    /// See [`BatchOrigin::run`].
+    /// Identifies this process among the restarts of the node; see [`BatchOrigin::run`].
     pub(crate) run: u64,
     pub(crate) store: Store,
     pub(crate) storage: LogStorage,
     pub(crate) applied: watch::Sender<Applied>,
     /// Up to where the log is about to be purged.
     pub(crate) purging: Mutex<Option<LogPosition>>,
-    /// The callers that wait for a view of the store at a mark, by the mark's id.
+    /// The callers that wait for a view of the store at a marker entry of the log (for comparing the stores), by the marker's id.
     pub(crate) marks: Mutex<BTreeMap<u64, oneshot::Sender<View>>>,
     /// The last entry that was applied before the start.
     replay_until: LogPosition,
@@ -76,7 +76,7 @@ pub(crate) struct ReplicatedStore {
 struct Writer {
     position: StorePosition,
     unwritten: EvaluatedGroup,
-    /// Nodes with streams of events.
+    /// The nodes that have subscribers to event streams.
     subscribers: BTreeSet<NodeId>,
 }
 
@@ -98,7 +98,7 @@ impl StorePosition {
         Ok((key, Some(record::encode(self).map_err(io::Error::other)?)))
     }
 
-    /// The position records for a store that starts at this position.
+    /// The writes that record this log position in a store, both as its last applied entry and as its last checkpoint.
     fn start(&self) -> io::Result<Vec<Write>> {
         Ok(vec![self.write(applied_key())?, self.write(checkpoint_key())?])
     }
@@ -117,7 +117,7 @@ impl StorePosition {
     }
 }
 
-/// The index that a view is at, and the records that a store needs besides those of the view's tables.
+/// The log index that a view of the store is at, and the position records that a copy of the store needs besides the view's tables.
 ///
 /// Take the view after a [barrier](Store::barrier): then it has all entries that its receiver may have confirmed and lost.
 pub fn snapshot_position(view: &View) -> io::Result<(u64, Vec<Write>)> {

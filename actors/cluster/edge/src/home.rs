@@ -32,11 +32,11 @@ use crate::{
 /// The timeout for connecting to a mail server through an edge. It is a little longer than the edge's own timeout.
 const CONNECT_TIME: Duration = Duration::from_secs(25);
 
-/// The edges of a running server. Clones share them.
+/// The edges of a running server: rented servers that lend it their public addresses. Clones share them.
 #[derive(Clone, Default)]
 pub struct Edges {
     shared: Arc<Shared>,
-    /// The one edge that [`Self::dial`] may use, if it may not use all.
+    /// If set, [`Self::dial`] uses only the edge (relay server) with this address.
     only: Option<IpAddr>,
 }
 
@@ -44,7 +44,7 @@ pub struct Edges {
 struct Shared {
     peers: watch::Sender<BTreeMap<IpAddr, Arc<Peer>>>,
     reading: Mutex<Reading>,
-    /// The entrances through which an edge's clients reach each listener, by listener name. The listeners own them.
+    /// The handles that start sessions for an edge's clients, by listener name. The listeners own these handles.
     entrances: Mutex<BTreeMap<String, Weak<Entrance>>>,
     connected: watch::Sender<()>,
     /// Held while an edge is added or removed.
@@ -79,7 +79,8 @@ impl Edges {
         links
     }
 
-    /// Each edge that has joined, with a handle that dials only through that edge. Otherwise a spare edge is never tried.
+    /// The address of each edge that has joined, with a handle that dials only through that edge. This lets callers try a spare edge,
+    /// which the usual order would never reach.
     #[must_use]
     pub fn one_by_one(&self) -> Vec<(IpAddr, Self)> {
         let mut ways = Vec::new();
@@ -132,7 +133,7 @@ impl Edges {
                 }
                 Err(error) => failures.push(format!("from the edge {name}: {error}")),
             }
-            // A link that has just ended says nothing about port 25.
+            // If the link to the edge has just ended, the failure does not show that the edge cannot reach port 25.
             if peer.opener().is_some() {
                 passed_over.push(peer);
             }

@@ -55,12 +55,12 @@ impl Opener {
     }
 }
 
-/// A multiplexed connection between home and an edge. Its streams move data only while it [runs](Self::run), and end when it is
-/// dropped.
+/// A multiplexed connection between the mail server (home) and an edge. Its streams move data only while it [runs](Self::run), and end
+/// when it is dropped.
 pub(crate) struct Link {
     mode: Mode,
     requests: mpsc::UnboundedReceiver<oneshot::Sender<Stream>>,
-    /// A request that waits until the other side has taken earlier streams.
+    /// A request for a new stream, which waits until the other side has accepted the earlier streams.
     waiting: Option<oneshot::Sender<Stream>>,
 }
 

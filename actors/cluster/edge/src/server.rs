@@ -46,13 +46,13 @@ const STOP_LIMIT: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LinkState {
-    /// Home has not connected, or the link was lost.
+    /// The mail server (home) has not connected, or the link to it was lost.
     Waiting,
-    /// Home does not accept this machine as its edge, for the given reason.
+    /// The mail server (home) does not accept this machine as its edge, for the given reason.
     Refused(String),
     /// The link works.
     Connected {
-        /// The host name of home.
+        /// The host name of the mail server that the edge serves.
         home: String,
         /// The ports that are open.
         ports: Vec<u16>,
@@ -61,7 +61,7 @@ pub enum LinkState {
     },
 }
 
-/// An edge that listens for home.
+/// An edge that listens for the link from its mail server (home).
 pub struct EdgeServer {
     shared: Arc<Shared>,
 }
@@ -80,12 +80,12 @@ struct Shared {
     ports: Ports,
     /// The state of the link. It is published at each heartbeat, changed or not.
     state: watch::Sender<LinkState>,
-    /// The two ends of the channel by which the acceptor passes connections from home to the actor of the link.
+    /// The two ends of the channel by which the acceptor passes connections from the mail server (home) to the actor of the link.
     proven: mpsc::Sender<FromHome>,
     links: Mutex<mpsc::Receiver<FromHome>>,
 }
 
-/// A connection whose client has shown the key of home.
+/// A TLS connection whose client has proved that it has the key of the mail server (home).
 type FromHome = (TlsStream<TcpStream>, SocketAddr);
 
 impl EdgeServer {
@@ -115,7 +115,7 @@ impl EdgeServer {
         self.shared.state.subscribe()
     }
 
-    /// Serves home. All ports are closed when the future is dropped.
+    /// Runs the edge for its mail server (home). All ports are closed when the future is dropped.
     ///
     /// # Errors
     /// When the actors crash too often, as they do if the port of the link fails.
@@ -124,7 +124,7 @@ impl EdgeServer {
         Err(edge.failed().await)
     }
 
-    /// Starts the actors that serve home.
+    /// Starts the actors that relay connections for the mail server (home).
     ///
     /// # Errors
     /// When the actors crash too often at their start.

@@ -25,7 +25,7 @@ const NAME: &str = "edge.invalid";
 /// The BLAKE3 hash of a certificate.
 pub(crate) type Fingerprint = [u8; 32];
 
-/// The secret of a token.
+/// The secret in a join token, by which the mail server recognises a new edge.
 pub(crate) type Secret = [u8; 16];
 
 pub(crate) fn generate_key() -> io::Result<LinkKey> {

@@ -14,21 +14,21 @@ const CHECKSUM_BYTES: usize = 4;
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EdgeToken {
     pub(crate) address: SocketAddr,
-    /// The fingerprint of home's certificate, by which the edge recognises home.
+    /// The fingerprint of the mail server's certificate, by which the edge recognises its mail server (home).
     pub(crate) home: Fingerprint,
-    /// The secret by which home recognises the edge, until home knows the edge's certificate.
+    /// The secret by which the mail server (home) recognises the edge, until it knows the edge's certificate.
     pub(crate) secret: Secret,
     pub(crate) expires: Timestamp,
 }
 
 impl EdgeToken {
-    /// The address of the edge, to which home connects.
+    /// The address of the edge, to which the mail server (home) connects.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// When home stops accepting the token.
+    /// When the mail server (home) stops accepting the token.
     #[must_use]
     pub const fn expires(&self) -> Timestamp {
         self.expires

@@ -33,14 +33,14 @@ pub(crate) enum Greeting {
         /// The source addresses of the edge's outgoing mail.
         addresses: Vec<IpAddr>,
     },
-    /// Another process with the key of home has a link that works.
+    /// The edge already has a working link to another process with the mail server's key.
     Occupied,
 }
 
 /// The answer to a request: success, or the reason for the refusal.
 pub(crate) type Answer = Result<(), String>;
 
-/// Announces to home that a client has connected to the edge.
+/// Announces to the mail server (home) that a client has connected to the edge.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Client {
     pub(crate) listener: String,
@@ -54,8 +54,8 @@ pub(crate) enum Request {
     Connect(SocketAddr),
 }
 
-/// A heartbeat from home. Each heartbeat names all ports, so a reload needs no message of its own, and a port that was in use is
-/// tried again.
+/// A heartbeat from the mail server (home) to the edge. Each heartbeat names all ports, so a reload needs no message of its own, and a
+/// port that was in use is tried again.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Heartbeat {
     pub(crate) hostname: String,
@@ -63,7 +63,7 @@ pub(crate) struct Heartbeat {
     pub(crate) address_limit: AddressLimit,
 }
 
-/// How many connections home allows an address.
+/// How many connections the mail server (home) allows one IP address.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct AddressLimit {
     /// The most connections of one address; 0 means no limit.
@@ -74,7 +74,7 @@ pub(crate) struct AddressLimit {
     pub(crate) exempt: Vec<String>,
 }
 
-/// How many connections home allows a network, and the prefix lengths that define a network.
+/// How many connections the mail server (home) allows a network, and the prefix lengths that define a network.
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct NetworkLimit {
     /// The most connections of one network; 0 means no limit.
@@ -86,7 +86,7 @@ pub(crate) struct NetworkLimit {
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub(crate) ports: Vec<PortReport>,
-    /// Open connections, also those whose session at home has ended.
+    /// The number of open connections on the edge, including those whose session on the mail server has ended.
     pub(crate) clients: usize,
 }
 

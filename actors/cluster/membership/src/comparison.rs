@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use message::{id::NodeId, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// The part of one node in a comparison.
+/// One node's scan of its store, with progress and result, in a comparison of all replicas.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ReplicaScan {
     /// When the comparison began, which also identifies it.
@@ -97,8 +97,9 @@ impl ReplicaScans {
         }
     }
 
-    /// Whether a node may replace its store without asking the operator: it is damaged, a majority is not, and no possible
-    /// source differs. A difference without damage is a bug, and the store that differs may be the right one.
+    /// Whether a node may replace its store without asking the operator: its store is damaged, a majority has equal stores, and no node
+    /// from which it could copy differs from that majority. A difference without damage is a bug, and the store that differs may be the
+    /// right one.
     pub(crate) fn should_rebuild(&self, node: NodeId) -> bool {
         let any = |verdict| self.scans.keys().any(|&other| self.verdict(other) == verdict);
         self.verdict(node) == ReplicaVerdict::Damaged

@@ -48,7 +48,7 @@ struct Admission {
 }
 
 impl JoinToken {
-    /// Adds a new token to the roster.
+    /// Adds a new token to the roster (the stored list of members).
     pub(crate) fn create(roster: &mut Roster, joins: u32, expires: Timestamp) -> Result<Self, Problem> {
         let secret: JoinSecret = rand::random();
         let hash = blake3::hash(&secret).into();

@@ -1,5 +1,5 @@
-//! Follows the roster. On every node it renews the certificate and cleans up after earlier processes. On the leader it
-//! adds, promotes and removes members, raises the format level, and hands over when the node is not fit to lead.
+//! Follows the roster (the stored list of members). On every node it renews the certificate and cleans up after earlier processes. On the
+//! leader it adds, promotes and removes members, raises the format level, and hands over when the node is not fit to lead.
 //!
 //! Supervised by `/cluster` (permanent). Nothing is lost when it dies: each step follows from the current state.
 
@@ -194,7 +194,7 @@ async fn take(cluster: &ClusterNode, step: Step) -> Result<(), Problem> {
             if survey.raft.learners.contains(&node) {
                 consensus.remove_learner(node).await?;
             }
-            // Removing the member from the roster revokes its certificate.
+            // Removing the member from the roster (the stored list of members) revokes its certificate.
             let removal = cluster.update(|roster| {
                 roster
                     .members

@@ -12,14 +12,14 @@ use crate::survey::Report;
 
 /// The time in which a receiver must install its copy, open it and report.
 const START_LIMIT: Duration = Duration::from_mins(10);
-/// How long a hold lasts when its receiver or its source has stopped reporting.
+/// How long log entries stay held for a copy of the store after the copy's receiver or source has stopped reporting.
 const SILENCE_LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(crate) struct LogHolds {
-    /// The holds for nodes that copy this node's store.
+    /// The log entries that are kept from being purged (holds), for each node that copies this node's store.
     own: BTreeMap<NodeId, Hold>,
-    /// The holds that other sources of copies have reported.
+    /// The log entries that other nodes have reported as held, because their own stores are being copied.
     reported: BTreeMap<NodeId, Hold>,
 }
 
@@ -27,7 +27,7 @@ struct Hold {
     /// The log entries after this index must be kept.
     after: u64,
     until: Instant,
-    /// A token of the running transfer. While the transfer exists, the hold does not expire.
+    /// A weak reference that lives as long as the store is being transferred. Until then, the log entries stay held without a time limit.
     transfer: Weak<()>,
 }
 
@@ -52,7 +52,8 @@ impl LogHolds {
         self.reported.extend(holds);
     }
 
-    /// Holds the entries after a copy for as long as `transfer` exists, so a failed transfer leaves no hold behind.
+    /// Keeps the log entries that follow a copy of the store from being purged, for as long as `transfer` exists. So a failed transfer
+    /// holds no entries.
     pub(crate) fn begin_copy(&mut self, receiver: NodeId, after: u64, transfer: Weak<()>, now: Instant) {
         let hold = Hold {
             after,
@@ -69,7 +70,8 @@ impl LogHolds {
         }
     }
 
-    /// Takes in the report of another node. The retention alone keeps the entries after `retained_after`.
+    /// Updates the held log entries from another node's report. `retained_after` is the index after which the log would be kept without
+    /// any holds.
     pub(crate) fn hear(&mut self, node: NodeId, report: &Report, retained_after: u64, now: Instant) {
         let until = now + SILENCE_LIMIT;
         match report.holds_log_after {
@@ -77,7 +79,8 @@ impl LogHolds {
             None => self.reported.remove(&node),
         };
 
-        // A report counts only if the receiver has started from the copy. Any other report is from before the copy.
+        // The receiver's report counts only if the receiver has started with the copied store. Any other report dates from before the
+        // copy.
         let has_started = |hold: &Hold| !hold.is_sending() && report.applied >= hold.after;
         if !self.own.get(&node).is_some_and(has_started) {
             return;
@@ -94,8 +97,8 @@ impl LogHolds {
         self.reported.retain(|_, hold| now < hold.until);
     }
 
-    /// The oldest of this node's own holds, which it reports. The holds of others are left out, or two nodes would renew them for
-    /// each other for ever.
+    /// The lowest log index after which this node holds entries for copies of its own store. The node reports this index. The holds of
+    /// others are left out, or two nodes would renew them for each other for ever.
     pub(crate) fn oldest_own(&self) -> Option<u64> {
         self.own.values().map(|hold| hold.after).min()
     }

@@ -53,7 +53,7 @@ pub struct ClusterNode(pub(crate) Arc<MemberParts>);
 
 /// What a [`ClusterNode`] consists of.
 pub struct MemberParts {
-    /// The shared parts of the process. The field `cluster` is not set, because that would be a reference cycle.
+    /// The store, clock and other services of the process. The field `cluster` is not set, because that would be a reference cycle.
     pub(crate) node: Node,
     pub(crate) number: NodeId,
     pub(crate) consensus: Consensus,
@@ -61,7 +61,7 @@ pub struct MemberParts {
     pub(crate) log: Log,
     pub(crate) dir: ClusterDir,
     pub(crate) stop: StopRequest,
-    /// Older ids with the number of this node were made by earlier processes.
+    /// The first id that this process has made. Older ids with this node's number were made by earlier processes.
     pub(crate) first_id: Id,
     pub(crate) changing: Changing,
 }
@@ -70,13 +70,13 @@ pub struct MemberParts {
 pub(crate) struct Changing {
     state: watch::Sender<NodeState>,
     roster: ArcSwap<Roster>,
-    /// Held while the roster is read, so that an older roster never replaces a newer one.
+    /// Held while the roster (the stored list of members) is read, so that an older roster never replaces a newer one.
     reading: Mutex<()>,
     /// Held during a handover.
     handover: tokio::sync::Mutex<()>,
     is_stopping: AtomicBool,
     pub(crate) log_holds: Mutex<LogHolds>,
-    /// The part of this node in the latest comparison of the replicas.
+    /// This node's scan of its store in the latest comparison of the replicas.
     pub(crate) scan: watch::Sender<Option<ReplicaScan>>,
     /// What is wrong with the shared settings on this node.
     pub(crate) settings_problem: watch::Sender<Option<String>>,
@@ -91,22 +91,22 @@ impl Deref for ClusterNode {
 }
 
 impl ClusterNode {
-    /// The shared parts of the process, with this cluster and with ids that have the number of this node.
+    /// The store, clock and other services of the process, with this cluster attached and with ids that carry this node's number.
     pub fn node(&self) -> Node {
         let mut node = self.node.clone();
         node.cluster = Some(Arc::new(self.clone()));
         node
     }
 
-    /// The roster as it was last read.
+    /// The roster (the stored list of members) as it was last read.
     pub(crate) fn roster(&self) -> Arc<Roster> {
         self.changing.roster.load_full()
     }
 
-    /// Reads the roster from the local store, and passes a change on to the connections.
+    /// Reads the roster (the stored list of members) from the local store, and passes a change on to the connections.
     pub(crate) async fn refresh(&self) -> Result<(), Problem> {
         let this = self.clone();
-        // Read outside the pool for reads, where sessions could cause a delay.
+        // Do not use the thread pool for store reads: client sessions could delay this read there.
         let read = supervision::blocking(move || {
             let _reading = this.changing.reading.lock();
             let roster = match roster::find(&this.node.store) {
@@ -137,7 +137,7 @@ impl ClusterNode {
         self.refresh().await
     }
 
-    /// Changes the roster for all nodes. `change` may be called several times.
+    /// Changes the roster (the stored list of members) for all nodes. `change` may be called several times.
     pub(crate) async fn update<T>(
         &self,
         change: impl Fn(&mut Roster) -> Result<T, Problem>,
@@ -194,7 +194,7 @@ impl ClusterNode {
         }
     }
 
-    /// A survey of the nodes that answer now, so that one that has just failed does not count. Takes two seconds at most.
+    /// Asks all nodes for their state now, so that a node that has just failed does not count as alive. Takes two seconds at most.
     pub(crate) async fn fresh_survey(&self) -> Survey {
         let answered = self.peers.ask_for_reports().await;
         let mut survey = self.survey();
@@ -210,7 +210,7 @@ impl ClusterNode {
             let survey = self.survey();
             let is_leading = survey.raft.is_leading && self.changing.handover.try_lock().is_ok();
 
-            // A node that is short of space refuses new mail, but takes the sessions that read and delete.
+            // A node that is short of space refuses new mail, but stays ready for sessions, so that users can read and delete mail.
             let unready = survey.unready().filter(|why| *why != Condition::DiskLow);
             let new = NodeState {
                 leader: survey.raft.leader,

@@ -54,7 +54,7 @@ impl Actor for Monitor {
         set_metrics(&survey);
         state.hold_log(&survey);
         state.last = survey;
-        // This waits at most 100 ms.
+        // Waiting for a change of Raft's status takes at most 100 ms.
         state.cluster.consensus.changed().await;
         state.timer = ctx.after(Duration::ZERO, Tick);
         Ok(())

@@ -40,9 +40,9 @@ const MAX_DAMAGE_CHARACTERS: usize = 300;
 
 #[derive(Serialize, Deserialize)]
 enum CompareRequest {
-    /// To every node: scan the store at the mark of this comparison.
+    /// To every node: scan the store when the marker entry of this comparison appears in the log. The time identifies the comparison.
     Prepare(Timestamp),
-    /// Then to the leader: commit the mark.
+    /// To the leader, after `Prepare`: commit the marker entry at which all nodes scan their stores.
     Mark(Timestamp),
 }
 
@@ -59,7 +59,7 @@ pub(crate) struct State {
     scan: Tasks,
     /// The task that begins a comparison. It must be a task, because it also sends requests to this actor.
     beginning: Tasks,
-    /// The comparison whose result was logged last.
+    /// The start time, which serves as the id, of the last comparison whose result was logged.
     logged: Option<Timestamp>,
     night: u64,
     /// The store's count of damaged records when this node last began a comparison.
@@ -169,7 +169,7 @@ impl State {
     }
 }
 
-/// A number that rises by one at the time of the nightly comparison.
+/// The number of the day, counted so that a new day begins at the time of the nightly comparison.
 fn night_of(now: Timestamp) -> u64 {
     now.as_secs().saturating_sub(NIGHTLY_AT.as_secs()) / DAY.as_secs()
 }
@@ -213,8 +213,8 @@ async fn answer(cluster: ClusterNode, actor: Address<Msg>, request: CompareReque
     }
 }
 
-/// Registers for the comparison's mark in the log at once. The future scans the store at that mark, and publishes progress and
-/// result.
+/// Registers at once for the comparison's marker entry in the log. The returned future scans the store as of that entry, and publishes
+/// progress and result.
 fn scan(cluster: ClusterNode, began: Timestamp) -> impl Future<Output = ()> {
     let view = timeout(MARK_LIMIT, cluster.consensus.view_at_mark(began.as_millis()));
     let mut scan = ReplicaScan {

@@ -17,13 +17,13 @@ use store::{
     store::Store,
 };
 
-/// The leader raises [`Roster::format_level`] to this when all members report it.
+/// The format level of this build. The leader raises [`Roster::format_level`] to this level when all members report it.
 pub(crate) const FORMAT_LEVEL: u32 = runtime::cluster::FORMAT_LEVEL;
 
-/// The level from which mail is written in the newest format of the store.
+/// The cluster format level from which mail is written in the newest format of the store.
 pub(crate) const STORE_FORMAT_LEVEL: u32 = 9;
 
-/// The name of the record.
+/// The name of the store record that lists the cluster's members.
 const RECORD: &str = "roster";
 /// The most members of a cluster: five voters, and learners that replace them.
 const MAX_MEMBERS: usize = 9;
@@ -32,7 +32,7 @@ const MAX_NAME: usize = 253;
 /// The most attempts to change the roster when the change conflicts with others.
 const ATTEMPTS: usize = 8;
 
-/// The roster, if the store has ever been in a cluster. Blocks.
+/// The roster (the list of members), if the store has ever been in a cluster. Blocks.
 pub(crate) fn find(store: &Store) -> Result<Option<Roster>, ReadError> {
     read::record(&store.snapshot(), &ROSTER.named(SYSTEM_TENANT, RECORD))
 }

@@ -48,7 +48,7 @@ pub struct MemberSettings {
 }
 
 struct State {
-    /// What the sources said at the start or the latest reload.
+    /// The configuration from this node's own file, environment and command line, as of the start or the latest reload.
     own: Loaded,
     /// The record of shared settings that is in use.
     applied: Option<SharedSettings>,
@@ -118,7 +118,7 @@ impl MemberSettings {
         stored.map_err(|why| vec![format!("cannot read the shared settings: {why}")])
     }
 
-    /// The record that a reload of this configuration saves.
+    /// Builds the record of shared settings and certificates that a reload of this configuration would save.
     fn proposal(&self, own: &Loaded, stored: Option<&SharedSettings>) -> Result<SharedSettings, Vec<String>> {
         let (this, members) = (
             self.cluster.number(),
@@ -133,7 +133,7 @@ impl MemberSettings {
         })
     }
 
-    /// Makes a configuration for the reloader, and keeps its parts for [`Loader::commit`].
+    /// Combines this node's own settings with the shared ones for the reloader, and remembers both for [`Loader::commit`].
     fn offer(
         &self,
         own: Loaded,
@@ -232,7 +232,7 @@ impl Loader for MemberSettings {
     }
 }
 
-/// See [`MemberSettings::with_renewed_files`].
+/// The loader that shares renewed certificate files; see [`MemberSettings::with_renewed_files`].
 struct RenewedFiles {
     settings: Arc<MemberSettings>,
     contents: BTreeMap<String, [u8; 32]>,
@@ -268,7 +268,7 @@ fn combine(own: &Loaded, shared: &SharedSettings) -> Result<Loaded, Vec<String>>
     let (mut combined, mut values) = (own.clone(), shared.values.clone());
     let files = certificates::install(&own.sourced.config, &shared.certificates);
     values.extend(files.map_err(|why| vec![why])?);
-    // Otherwise the settings keep their origins in this node's file.
+    // Apply the shared values only if they differ, so that equal settings keep their origins in this node's file.
     if values != own.sourced.shared() {
         let sourced = own.sourced.with_shared(&values);
         combined.sourced =

@@ -1,4 +1,4 @@
-//! Makes a store that of a new cluster: at `cluster init`, and after the loss of a majority.
+//! Turns a single server's store into the store of a new cluster: at `cluster init`, and after the loss of a majority.
 
 use std::{collections::BTreeMap, net::SocketAddr, path::Path, time::Duration};
 
@@ -26,7 +26,7 @@ use crate::{
 /// The number of records for a first account: the account, its address, its domain, and the domain's name.
 const FIRST_ACCOUNT_RECORDS: usize = 4;
 
-/// Makes a node alone the only member of a new cluster, from its next start on. Returns the id of the cluster.
+/// Makes a standalone server the only member of a new cluster, from its next start on. Returns the id of the cluster.
 ///
 /// # Errors
 /// When the store or the data directory cannot be written. The node is still alone then.
@@ -103,8 +103,8 @@ pub struct Survivor {
     pub last_index: u64,
 }
 
-/// Applies all that the log of a stopped member has, committed or not, and makes it a node alone. UIDs are skipped as after
-/// a restore, because clients may have seen later ones on the lost nodes. Blocks.
+/// Applies all log entries of a stopped member, committed or not, and turns the member into a standalone server. UIDs are skipped as
+/// after a restore, because clients may have seen later ones on the lost nodes. Blocks.
 ///
 /// # Errors
 /// Fails if the node is not a cluster member, or its store or log cannot be used. The call can then be repeated.

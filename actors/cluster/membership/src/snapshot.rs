@@ -104,7 +104,8 @@ async fn send_snapshot(
 ) -> io::Result<()> {
     let store = &cluster.node.store;
     if !matches!(required, SourceRequirement::Entry(_)) {
-        // The receiver may have lost its log. Whatever it has acknowledged is committed before this entry, or never.
+        // Commit a barrier entry before the snapshot, because the receiver may have lost its log. Any entry that the receiver has
+        // acknowledged is committed before the barrier, or never.
         let committed = timeout(START_LIMIT, store.barrier()).await?;
         committed.map_err(|_| io::Error::other("it has no quorum"))?;
     }
@@ -225,7 +226,8 @@ fn start_of_log(directory: &Path) -> io::Result<Option<u64>> {
     Log::open(directory)?.verify()
 }
 
-/// Succeeds without a new store if the old one may be kept, and a source is too old.
+/// Fetches a snapshot of the store from any node that can send one. With `may_keep`, it also succeeds without a new store if a source is
+/// too far behind to send one.
 async fn fetch_from_any(
     replacement: &Arc<StoreReplacement>,
     peers: &PeerNetwork,

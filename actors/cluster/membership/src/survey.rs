@@ -247,7 +247,7 @@ impl Survey {
                 return Some(Step::AddLearner(node));
             }
         }
-        // A leader that leaves is removed by its successor.
+        // Keep this node among the voters: a leader that is leaving the cluster is removed by its successor.
         let mut voters = self.wanted_voters();
         voters.insert(self.own);
         if (voters != raft.voters || raft.is_joint) && self.spare(&voters).is_some() {

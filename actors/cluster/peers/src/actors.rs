@@ -23,7 +23,7 @@ use crate::{handlers::Job, network::PeerNetwork};
 /// The most nodes to which heartbeats are sent.
 const MAX_PEERS: usize = 256;
 
-/// The actor of a node that crashes more often than this is parked.
+/// The restart limit of a peer's actor. An actor that crashes more often is parked (not restarted any more).
 const PEER_INTENSITY: Intensity = Intensity::new(10, Duration::from_secs(10));
 
 /// How often the acceptor looks for nodes without an actor.

@@ -40,7 +40,7 @@ enum RemoteMsg {
     Call(u128, String, u64, Vec<u8>, RpcReplyPort<Vec<u8>>),
 }
 
-/// What a request counts towards [`MAX_PENDING_OCTETS`].
+/// The number of bytes that a request counts towards [`MAX_PENDING_OCTETS`]. A minimum size also limits the number of requests.
 fn permits(request: &[u8]) -> u32 {
     request
         .len()

@@ -20,7 +20,7 @@ pub(super) struct Sizes {
     pub file: u64,
     /// An extent ends with the record that reaches this size. 4 GiB of records need 0.5 MiB of memory.
     pub extent: u64,
-    /// How far a new file is filled with zeros at a time.
+    /// How many bytes of a new log file are filled with zeros at a time, ahead of the records.
     pub fill: u64,
     /// The bytes of the newest records that are kept in memory.
     pub cache: u64,

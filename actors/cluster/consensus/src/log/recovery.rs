@@ -85,7 +85,7 @@ fn read_tail(files: &dyn LogFiles, manifest: &mut LogManifest, sizes: Sizes) -> 
     Ok(())
 }
 
-/// Purges up to a record that is intact, whatever the state of those before it.
+/// Purges a damaged log up to and including the record `up_to`. That record must be intact; the records before it need not be.
 pub(super) fn purge_damaged(files: &dyn LogFiles, up_to: LogPosition) -> io::Result<()> {
     let mut manifest: LogManifest = load(files, MANIFEST)?;
     let (wanted, tail) = (up_to.index..up_to.index + 1, manifest.tail);
@@ -101,7 +101,7 @@ pub(super) fn purge_damaged(files: &dyn LogFiles, up_to: LogPosition) -> io::Res
             })
         }
     };
-    // With another term, the records after it would not continue the caller's store.
+    // If the record has another term than the caller expects, the records after it do not belong to the history of the caller's store.
     if record.map(|record| record.position) != Some(up_to) || up_to.index < manifest.indexes().start {
         return Err(io::Error::other(format!(
             "the log does not have entry {}",

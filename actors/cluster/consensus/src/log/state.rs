@@ -21,7 +21,7 @@ pub(super) struct LogState {
     pub unsynced_octets: u64,
     pub sync_times: VecDeque<Duration>,
     pub is_closed: bool,
-    /// The last index in the files that are [retired](Self::retire_files).
+    /// The index of the last record in the [retired](Self::retire_files) files, which are deleted after a purge instead of being reused.
     pub retired: Option<u64>,
     /// The newest records of the log, including at least all that are not synced.
     cache: VecDeque<LogRecord>,
@@ -113,7 +113,8 @@ impl LogState {
         self.save_manifest();
     }
 
-    /// Marks the present files as retired and continues in a new file. Only the first call has an effect.
+    /// Continues in a new file, and marks the present files as retired: after a purge they are deleted instead of being reused. Only the
+    /// first call has an effect.
     pub(super) fn retire_files(&mut self) {
         if self.retired.is_some() {
             return;

@@ -30,9 +30,9 @@ pub(super) enum LogJob {
     Append(LogRecord),
     SaveManifest(LogManifest),
     SaveVote(Bytes),
-    /// The files before this one are deleted when they are purged, and not reused.
+    /// Log files with a lower number than this are deleted when they are purged, instead of being reused.
     Retire(u64),
-    /// Reports the result of the jobs before it.
+    /// Reports to the caller whether the earlier writes of the log have succeeded.
     Confirm(Synced),
     /// Reports an invalid append, which changed nothing.
     Refuse(Synced, String),
@@ -54,9 +54,9 @@ pub(super) struct LogWriter {
     sizes: Sizes,
     /// The numbers of the files that exist.
     numbers: BTreeSet<u64>,
-    /// The first file that the manifest on disk needs.
+    /// The number of the oldest log file that the manifest on disk still needs.
     first_file: u64,
-    /// See [`LogJob::Retire`].
+    /// The number of the oldest log file that may be reused after a purge. Older files are deleted; see [`LogJob::Retire`].
     first_reusable: u64,
     /// The file position at which the buffer will be written.
     tail: Location,
@@ -92,7 +92,7 @@ impl LogWriter {
         Ok(writer)
     }
 
-    /// Makes the jobs durable. Returns the duration of the final sync, if one was needed.
+    /// Writes the queued changes of the log, and makes them durable. Returns the duration of the final sync, if one was needed.
     pub(super) fn execute(&mut self, jobs: &[LogJob]) -> Result<Option<Duration>, Arc<io::Error>> {
         if let Some(failure) = &self.failure {
             return Err(Arc::clone(failure));
@@ -158,8 +158,8 @@ impl LogWriter {
         self.flush()?;
         self.files.sync(&file_name(self.tail.file))?;
         self.synced = self.tail.offset;
-        // Without this mark, damage to the last records would look like an interrupted write. It is not synced; the next record
-        // overwrites it with the same bytes.
+        // Append a sync mark, which records how far the file is durable. Without it, damage to the last records would look like an
+        // interrupted write. It is not synced; the next record overwrites it with the same bytes.
         format::put_mark(&mut self.buffer, self.tail.salt, self.synced);
         self.write_buffer()?;
         Ok(Some(started.elapsed()))

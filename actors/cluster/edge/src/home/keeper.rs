@@ -29,7 +29,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// may not reach this server.
 const PEER_INTENSITY: Intensity = Intensity::new(20, Duration::from_secs(60));
 
-/// The supervisor `/edges`. It must start before the queues, which otherwise send from home, and stop after them and the listeners.
+/// The supervisor `/edges`. It must start before the queues, which would otherwise send directly from this server, and stop after them
+/// and the listeners.
 #[must_use]
 pub fn branch(context: &AdminContext, edges: &Edges) -> Supervisor {
     let peers = Dynamic::new("peers", usize::MAX, Restart::Transient, PEER_INTENSITY);

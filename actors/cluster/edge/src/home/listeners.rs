@@ -9,7 +9,7 @@ use tokio::net::UnixStream;
 use super::Edges;
 use crate::wire::{Client, Port, PortReport, plain};
 
-/// The configuration for the clients of edges. An edge can claim any address for a client, so no network has rights in it.
+/// The configuration for the clients of edges. An edge can claim any address for a client, so this configuration trusts no network.
 #[must_use]
 pub fn without_trusted_networks(config: &Config) -> Config {
     let mut config = config.clone();
@@ -40,8 +40,8 @@ pub(super) fn obstacle(listener: &Listener) -> Option<&'static str> {
     None
 }
 
-/// The port of a listener on an edge. Unless the operator has chosen listeners, an edge opens those that listen on all addresses at
-/// home.
+/// The port of a listener on an edge. Unless the operator has chosen listeners, an edge opens those that listen on all addresses of this
+/// mail server.
 fn port(name: &str, listener: &Listener, chosen: &[String]) -> Option<Port> {
     let everywhere = listener.bind.iter().find(|address| address.ip().is_unspecified());
     let is_wanted = if chosen.is_empty() {

@@ -39,11 +39,12 @@ pub(super) struct PeerState {
     pub(super) error: Option<String>,
     /// The number of consecutive clients that had no public address.
     pub(super) private_clients: u32,
-    /// A mail server that another edge has reached after this one had failed, unless this one has reached any since.
+    /// The address of a mail server that this edge failed to reach, although another edge then reached it. It is cleared when this edge
+    /// reaches any mail server.
     pub(super) cannot_reach: Option<IpAddr>,
 }
 
-/// A link that has answered a heartbeat.
+/// The state of a working link to an edge: one that has answered a heartbeat.
 pub(super) struct LinkFacts {
     pub(super) opener: Opener,
     pub(super) ports: Vec<PortReport>,
@@ -177,7 +178,8 @@ async fn keep_link_until_removed(args: Args, actor: Address<Removed>) {
     let mut is_removed = args.peer.is_removed.subscribe();
     let link = async {
         keep_link(args).await;
-        // The actor of an expired edge stays, or the keeper would start it again.
+        // The edge's join token has expired. The actor must keep running, or the actor that starts one for each edge would start it
+        // again.
         pending::<()>().await;
     };
     tokio::select! {
@@ -186,7 +188,7 @@ async fn keep_link_until_removed(args: Args, actor: Address<Removed>) {
         () = link => {}
     }
 
-    // Unlike a cast, a call waits until the actor has started.
+    // Use a call, because a call waits until the actor has started, while a cast (a message without a reply) could be lost.
     let _ = actor.call::<()>(Duration::MAX, |_| Removed).await;
 }
 

@@ -34,7 +34,8 @@ use crate::{
 /// dropped.
 const CONNECT_TIME: Duration = Duration::from_secs(5);
 
-/// Runs one link to an edge until it fails. The gauge share `wanted` counts the edge as soon as it has joined.
+/// Runs one link to an edge until it fails. `wanted` is this edge's part of the metric `edge.links.wanted`, and is set as soon as the
+/// edge has joined.
 pub(super) async fn run(args: &Args, wanted: &mut GaugeShare) -> io::Result<Infallible> {
     let record = args.peer.record();
     let socket = within(CONNECT_TIME, TcpStream::connect(record.address)).await?;

@@ -13,13 +13,13 @@ use crate::{
 /// All that an edge keeps. Its key opens the link, and nothing else.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct EdgeFile {
-    /// The port on which the edge waits for the link from home.
+    /// The port on which the edge waits for the link from its mail server (home).
     pub(super) port: u16,
     /// The addresses to listen on and to send from. If the list is empty, all addresses of the machine are used.
     pub(super) addresses: Vec<IpAddr>,
     pub(super) home: Fingerprint,
     pub(super) key: LinkKey,
-    /// The secret from the join token. It is kept only until home has accepted the edge's key.
+    /// The secret from the join token. It is kept only until the mail server (home) has accepted the edge's key.
     pub(super) secret: Option<Secret>,
 }
 
@@ -64,13 +64,13 @@ impl EdgeFile {
         self.home == token.home
     }
 
-    /// Whether home is known to have accepted the edge's key.
+    /// Whether the mail server (home) is known to have accepted the edge's key.
     #[must_use]
     pub const fn has_joined(&self) -> bool {
         self.secret.is_none()
     }
 
-    /// Forgets the token, after home has accepted the key.
+    /// Forgets the join token's secret, after the mail server (home) has accepted the edge's key.
     pub const fn set_joined(&mut self) {
         self.secret = None;
     }

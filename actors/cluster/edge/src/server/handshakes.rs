@@ -26,7 +26,7 @@ impl Handshakes {
     }
 
     /// Starts a handshake. At the limit, the oldest handshake of the source with the most is cancelled, so that a flood on the port
-    /// cannot keep home out.
+    /// cannot keep the mail server (home) out.
     pub(super) fn start(&mut self, peer: IpAddr, handshake: impl Future<Output = ()> + Send + 'static) {
         self.oldest_first.retain(|(_, task)| !task.is_finished());
         if self.oldest_first.len() >= MAX_HANDSHAKES {

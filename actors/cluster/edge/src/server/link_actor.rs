@@ -23,7 +23,7 @@ use crate::{
     wire::{self, ANSWER_TIME, Answer, Greeting, HEARTBEAT_INTERVAL, plain, within},
 };
 
-/// How long a new link waits for a sign of life on the old one.
+/// How long a new link from the mail server waits for a sign of life on the old link, before it replaces the old link.
 const TAKEOVER_TIME: Duration = HEARTBEAT_INTERVAL.saturating_mul(3);
 
 pub(super) struct LinkActor;
@@ -94,8 +94,8 @@ fn lose_home(shared: &Shared) {
     });
 }
 
-/// Ends the present link if it is silent while a new one waits in `next`, as when home has got another address. A link that works
-/// stays, so that a copy of home, such as a test restore of a backup, does not take the mail.
+/// Ends the present link if it is silent while a new one waits in `next`, as when the mail server (home) has got another address. A link
+/// that works stays, so that a copy of home, such as a test restore of a backup, does not take the mail.
 async fn wait_for_successor(
     shared: &Shared,
     links: &mut mpsc::Receiver<FromHome>,
@@ -134,7 +134,7 @@ async fn serve_link(
         if let Ok(permit) = Arc::clone(&room).try_acquire_owned() {
             let served = requests::serve(Arc::clone(shared), opener.clone(), stream);
             spawn_connection(&mut tasks, "request", async move {
-                // Home learns of a failure by the end of the stream.
+                // The error is ignored: the mail server (home) learns of a failure by the end of the stream.
                 drop(served.await);
                 drop(permit);
             });

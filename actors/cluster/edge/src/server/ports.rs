@@ -102,7 +102,7 @@ impl Sockets {
     }
 }
 
-/// The ports that home has named.
+/// The public ports that the mail server (home) has asked the edge to open.
 pub(super) struct Ports {
     addresses: Vec<IpAddr>,
     open: watch::Sender<Vec<Arc<OpenPort>>>,
@@ -126,7 +126,7 @@ pub(super) struct NewClient {
     socket: TcpStream,
     address: SocketAddr,
     port: Port,
-    /// The link to home at the time of accepting. If there was no link, the client is turned away.
+    /// The link to the mail server (home) at the time of accepting. If there was no link, the client is turned away.
     home: Home,
     _place: Option<Place>,
 }
@@ -223,7 +223,7 @@ impl Ports {
 }
 
 impl NewClient {
-    /// Passes the client on to home, or turns it away. Returns when its connection has ended.
+    /// Passes the client on to the mail server (home), or turns it away. Returns when its connection has ended.
     pub(super) async fn serve(mut self) -> io::Result<()> {
         self.socket.set_nodelay(true)?;
         connection::keep_alive(&self.socket)?;
@@ -247,7 +247,7 @@ impl NewClient {
     }
 }
 
-/// Opens a stream for a client, and announces the client to home. Returns the stream if home accepts the client.
+/// Opens a stream for a client, and announces the client to the mail server (home). Returns the stream if home accepts the client.
 async fn announce(link: Option<Opener>, client: Client) -> io::Result<Stream> {
     let mut stream = link.ok_or_else(wire::closed)?.open().await?;
     wire::send(&mut stream, &client).await?;

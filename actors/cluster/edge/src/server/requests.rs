@@ -1,4 +1,4 @@
-//! Serves the streams that home opens.
+//! Serves the requests that the mail server (home) sends to the edge, each on a stream of the link.
 
 use std::{
     io,
@@ -32,8 +32,8 @@ pub(super) async fn serve(shared: Arc<Shared>, opener: Opener, mut stream: Strea
     }
 }
 
-/// Connects to port 25 of a public address for home. Even home must not reach other services, the edge's own network, or its
-/// provider's metadata service.
+/// Connects to port 25 of a public address for the mail server (home). Even that server must not reach other services, the edge's own
+/// network, or its provider's metadata service.
 async fn connect(to: SocketAddr, sources: &[IpAddr]) -> io::Result<Socket> {
     if to.port() != SMTP_PORT || !net::is_public(to.ip()) {
         return Err(io::Error::other(

@@ -26,17 +26,17 @@ struct Counts {
     all: usize,
     by_origin: Tally,
     by_network: Tally,
-    /// Home's connection limits for an origin and for a network. 0 means no limit.
+    /// The mail server's connection limits for one client (an IPv4 address or an IPv6 /64) and for one network. 0 means no limit.
     per_origin: usize,
     per_network: NetworkLimit,
     exempt: Vec<Network>,
 }
 
-/// Open connections, by the first address of their origin or network.
+/// The number of open connections of each client or network, keyed by its first IP address.
 #[derive(Default)]
 struct Tally(HashMap<IpAddr, usize>);
 
-/// Counts as a client until it is dropped.
+/// A guard that counts as one open client connection until it is dropped.
 pub(super) struct Place {
     room: Room,
     origin: IpAddr,
@@ -60,8 +60,8 @@ fn first_of_network(address: IpAddr, ipv4_prefix: u32, ipv6_prefix: u32) -> IpAd
 }
 
 impl Tally {
-    /// Whether another connection is within the limit. The edge allows twice as many connections as home, so that a client at the
-    /// limit still gets home's reply.
+    /// Whether another connection is within the limit. The edge allows twice as many connections as the mail server (home), so that a
+    /// client at the limit still gets home's reply.
     fn has_room(&self, key: IpAddr, limit_of_home: usize) -> bool {
         let open = self.0.get(&key).copied().unwrap_or(0);
         limit_of_home == 0 || open < limit_of_home.saturating_mul(2)

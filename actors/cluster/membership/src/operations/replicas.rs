@@ -18,7 +18,7 @@ use crate::{
 };
 
 const POLL: Duration = Duration::from_millis(100);
-/// How long to wait for missing results while no node reports that it is still scanning.
+/// How long `cluster verify` waits for missing results while no node reports that it is still scanning its store.
 const SILENCE_LIMIT: Duration = Duration::from_secs(10);
 
 /// Compare all records and messages of the nodes; a damaged node then rebuilds itself

@@ -26,7 +26,7 @@ pub(super) fn propose(config: &Config, node: NodeId, mut shared: BySection) -> R
     for (section, files) in configured(config) {
         let own = read(files, node).map_err(|why| format!("{section}: {why}"))?;
         let replaces = |other| match (rank(config, &own), rank(config, other)) {
-            // If only one is valid for this host, the nodes have different certificates on purpose.
+            // If only one of the two certificates is valid for this host, the nodes have different certificates on purpose.
             (Some(own), Some(other)) => own.covers_host == other.covers_host && own >= other,
             (own, _) => own.is_some(),
         };
@@ -105,7 +105,7 @@ fn read((chain, key): (&Path, &Path), node: NodeId) -> io::Result<SharedCertific
     Ok(SharedCertificate { node, chain, key })
 }
 
-/// A node uses the certificate with the higher rank.
+/// The preference among certificates: one that is valid for this host wins, and then the one that was issued later.
 #[derive(PartialEq, PartialOrd)]
 struct Rank {
     covers_host: bool,

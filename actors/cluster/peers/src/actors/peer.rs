@@ -101,7 +101,7 @@ impl State {
         self.task.spawn("heartbeat", async move {
             sleep(pause).await;
             let result = heartbeat(&streams, clock).await;
-            // Unlike a cast, a call waits until the actor has started.
+            // Use a call, because a call waits until the actor has started, while a cast (a message without a reply) could be lost.
             let _ = actor.call::<()>(Duration::MAX, |_| result).await;
         });
     }

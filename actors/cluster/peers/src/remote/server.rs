@@ -78,8 +78,8 @@ impl RemoteGateway {
             from,
             ticket: rand::random(),
             handlers,
-            // Twice the client's limit, because a client may get an answer, and send more, before the request's permit is released
-            // here.
+            // Allow twice as many pending bytes as the client does, because a client may get an answer, and send more, before the
+            // request's permit is released here.
             pending: Arc::new(Semaphore::new(2 * MAX_PENDING_OCTETS)),
         }
     }
