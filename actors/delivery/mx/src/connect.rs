@@ -47,7 +47,7 @@ pub struct Connector {
     pub tls_results: TlsResults,
     /// The TLS client for the handshake after STARTTLS.
     pub tls: TlsClient,
-    /// Whether DNSSEC is used, once that is settled: when valid signatures have arrived, or by `outbound.dnssec`.
+    /// Whether DNSSEC is used, once that is known: when valid signatures have arrived, or by `outbound.dnssec`.
     pub has_signatures: OnceCell<bool>,
 }
 
@@ -436,12 +436,13 @@ impl ConnectAttempt<'_> {
         self.current.as_ref().map(|current| (&current.host, &current.tls))
     }
 
-    /// Lets the connections go through the edges of this server, if it has any.
+    /// Lets the connections go through the edges of this server (rented servers that lend it their public addresses), if it has any.
     pub fn use_edges(&mut self, edges: &Edges) {
         self.edges = Some(edges.clone());
     }
 
-    /// Connects to one address: through an edge if this attempt uses edges, and otherwise directly.
+    /// Connects to one address: through an edge (a rented server that relays connections) if this attempt uses edges, and otherwise
+    /// directly.
     ///
     /// # Errors
     /// Fails if the connection cannot be made.

@@ -13,7 +13,7 @@ const MAX_REASON: usize = 500;
 pub struct Findings {
     /// Header fields that precede the message.
     pub fields: String,
-    /// The results of the checks, for the message's trail.
+    /// The results of the checks, for the message's trail (its history in the store).
     pub notes: Vec<String>,
     screening: Screening,
     /// The domains whose SPF or DKIM has passed, if they were checked.
@@ -46,7 +46,7 @@ impl Findings {
         }
     }
 
-    /// Records a failed check. The first reason for an action is the one that is shown; all are in the trail.
+    /// Records a failed check. The first reason for an action is the one that is shown; all reasons are in the message's history.
     pub fn add(&mut self, action: InboundAction, why: &str) {
         self.notes.push(format!("{action}: {why}"));
         let reason = match action {
@@ -64,7 +64,7 @@ impl Findings {
         }
     }
 
-    /// The screening of the message, and the verdicts of its arrival.
+    /// Ends the checks. Returns how the message is to be treated (junk or quarantine), and the results of the checks for its history.
     #[must_use]
     pub fn finish(mut self) -> (Screening, Vec<String>) {
         if self.screening.quarantine.is_some() {

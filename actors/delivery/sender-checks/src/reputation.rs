@@ -26,7 +26,7 @@ type Checked = Result<bool, DnsFailure>;
 pub(crate) struct Reputation {
     /// The checks that the client has failed. Certain failures come before those that a DNS error may have caused.
     pub(crate) failed: Vec<FailedCheck>,
-    /// The results of the checks, for the message's trail.
+    /// The results of the checks, for the message's trail (its history in the store).
     pub(crate) notes: Vec<String>,
     /// Whether the allow lists outweigh the block lists.
     pub(crate) is_allowed: bool,

@@ -36,7 +36,8 @@ impl Word for EventTypes {
     }
 }
 
-/// What somebody with this reach sees of an event; `None` if the event is outside of the reach.
+/// An event as JSON, for a caller that may administer `reach` (the server, a tenant, domains or an account); `None` if the caller may not
+/// see the event.
 #[must_use]
 pub fn to_json(event: &Event, reach: &Reach, directory: &DirectorySnapshot) -> Option<Value> {
     if reach.tenant().is_some_and(|tenant| tenant != event.tenant) {
