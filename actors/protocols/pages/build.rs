@@ -147,7 +147,7 @@ fn read_files(top: &Path) -> Result<Files> {
     Ok(files)
 }
 
-/// The Rust code for the files and their prefix, which changes with them.
+/// Generates the Rust code with the table of the files and their URL prefix. The prefix has a hash, so it changes when a file does.
 fn table(files: Files) -> Result<String> {
     let mut hasher = DefaultHasher::new();
     files.hash(&mut hasher);

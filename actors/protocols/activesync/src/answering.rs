@@ -40,7 +40,8 @@ pub(crate) fn with_answer_sender(
         return Ok(text);
     }
 
-    // A team answers under its own display name, and a masked address under none.
+    // A reply from a group's address carries the group's display name. A reply from a masked address (an alias that hides its owner)
+    // carries no name.
     let named = directory
         .account(&sender.base().lookup_key())
         .unwrap_or(client.account);

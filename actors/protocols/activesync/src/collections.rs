@@ -17,7 +17,8 @@ use crate::{
     folders::{Class, Folder, ItemRefusal, ItemWritten},
 };
 
-/// The context for converting items to and from ActiveSync. Without a collection, the user's own addresses count.
+/// The context for converting items to and from ActiveSync. It has the addresses of the collection's owner, or of the user if no calendar
+/// or address book is given.
 pub(crate) fn context(client: &Client, collection: Option<&Collection>) -> ItemContext {
     let owner = collection.map_or(client.account, Collection::owner);
     let addresses = client.user.groupware.directory.snapshot().own_addresses(owner);
@@ -69,7 +70,7 @@ fn writer(client: &Client) -> String {
     hex(client.hash("writer", &[]).into_iter().take(8))
 }
 
-/// Whether the content of an item is what this device has written.
+/// Whether this device was the last to write the content of an event, contact, task or note.
 pub(crate) fn is_writer(client: &Client, item: &Item) -> bool {
     item.properties.get(WRITER) == Some(&writer(client))
 }
@@ -136,7 +137,8 @@ pub(crate) async fn add(
             let collection = collection.clone();
             let first = client.user.read(move |reader| reader.item(&collection, &name));
             let first = first.await?.ok_or(ItemRefusal::Conflict)?;
-            // The user may have edited the item since the first request. A change of somebody else wins.
+            // The request is a retry, and the user may have edited the item since the first attempt. Apply that edit only if no other
+            // client has changed the item.
             match is_writer(client, &first) {
                 true => {
                     change(
@@ -269,7 +271,7 @@ async fn edit(
     Ok(Some(item_written(item.id, modseq, must_resend)))
 }
 
-/// Moves an item to another collection of its kind, and returns its id there.
+/// Moves an item to another calendar, address book or other collection of its kind, and returns its id there.
 pub(crate) async fn move_item(
     client: &Client,
     from: &Folder,

@@ -38,7 +38,7 @@ struct AttachedPart {
     client_id: Option<String>,
 }
 
-/// What a client calls an attachment: its number in the message that the client knows, or its `ClientId`.
+/// How a client identifies an attachment: by its part number in the version of the message that the client knows, or by its `ClientId`.
 pub(crate) type AttachmentName = (Option<usize>, Option<String>);
 
 /// Splits a header into complete fields: the `Content-` fields, and all others.

@@ -68,7 +68,7 @@ impl Folder {
         (floor.get()..=self.modseq()).contains(&state.complete_to()) && state.modseq <= self.modseq()
     }
 
-    /// The day at which the filter in a state begins now. Contacts, tasks and notes have no dates to filter by.
+    /// The first day that the date filter of a sync state includes, as of today. Contacts, tasks and notes have no dates to filter by.
     pub(crate) fn filter_start(&self, client: &Client, state: &SyncState) -> u16 {
         let days = state
             .options

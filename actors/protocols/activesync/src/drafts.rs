@@ -30,13 +30,14 @@ use crate::{
 /// How often a draft may be added with the same sync key and `ClientId`.
 const MAX_REPETITIONS: u8 = 32;
 
-/// The content of an edit's memo: the store's command, the hash of the device's command, and what the device calls the attachments.
+/// The record that is saved with each edit of a draft, for retries: the id of the store's command, the hash of the device's command, and
+/// the device's names for the attachments.
 type LastEdit = (CommandId, [u8; 32], Vec<AttachmentName>);
 
 /// The message that an edit begins with.
 struct Original {
     uid: u32,
-    /// The device's names for the attachments. Empty if the device knows this very message, and so its own part numbers.
+    /// How the device identifies the attachments. Empty if the device knows this very version of the draft, and so uses its part numbers.
     names: Vec<AttachmentName>,
 }
 
@@ -136,7 +137,8 @@ pub(crate) async fn change(
     let import = upload(client, folder, &draft, replaced).await?;
     let id = client.node.ids.id();
     let edit: LastEdit = (id, hash, draft.names);
-    // The memo comes first: of two concurrent requests, the second is then retried instead of refused.
+    // The record of this edit (the memo) comes first in the batch. Of two concurrent requests, the second is then retried instead of
+    // refused.
     let commands = vec![
         memo.save(&edit, client.site.config.store.command_retention)?,
         import,

@@ -72,7 +72,8 @@ pub(crate) async fn respond(
     Ok((request.tag.with([tags::Status.text(1), response]), parts))
 }
 
-/// The elements of the answer and perhaps a part, or a status.
+/// The result of one Fetch: the elements of its answer and, for a multipart response, the attachment's bytes. The error is an ActiveSync
+/// status.
 type Fetched = Result<(Vec<Element>, Option<Vec<u8>>), u8>;
 
 fn fetch(

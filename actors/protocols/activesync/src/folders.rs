@@ -42,7 +42,8 @@ impl Class {
         }
     }
 
-    /// The key under which a device's record stores its `Supported` elements for this class.
+    /// The key under which a device's record stores the `Supported` elements (the fields that the device manages) for this class of
+    /// items.
     pub(crate) fn supported_key(self) -> String {
         format!("supported {}", self.name())
     }
@@ -216,7 +217,8 @@ impl Client {
         let Ok(id) = id.parse::<MailboxId>() else {
             return Ok(None);
         };
-        // Check the owner, too: the key does not prove it, because accounts share partitions.
+        // Check the owner in the mailbox's record, too: several accounts share one key range (partition) of the store, so a lookup by
+        // mailbox id can also find another account's mailbox.
         let own = mailbox::entry(reader.view, MailboxKey::new(self.tenant, self.account, id))?;
         if let Some(entry) = own.filter(|entry| entry.mailbox.owner == self.account) {
             return Ok(Folder::of_mailbox(self, entry, Rights::ALL));

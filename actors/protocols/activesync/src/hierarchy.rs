@@ -27,7 +27,7 @@ use crate::{
     folders::{COLLECTION_TYPES, Folder, ItemRefusal, ListedFolder, USER_MAIL_TYPE},
 };
 
-/// The names of the two lists in the record of a device.
+/// The keys in a device's record for the last two folder lists that the device was sent: the newest, and the one before.
 const LISTS: [&str; 2] = ["folders", "folders before"];
 /// The status codes of the folder commands. MS-ASCMD §2.2.3.177.3 to .6
 const EXISTS: u8 = 2;
@@ -66,7 +66,7 @@ fn key_of(client: &Client, packed: &[u8]) -> String {
     hex(client.hash("folders", &[packed]).into_iter().take(16))
 }
 
-/// The list that the key in a request stands for.
+/// The folder list that the device knows, found by the sync key in its request.
 fn known(client: &Client, request: &Element) -> Option<KnownFolders> {
     let key = request.text_of(tags::SyncKey)?;
     let mut lists = LISTS.iter().filter_map(|name| client.device.state.get(*name));
@@ -77,7 +77,7 @@ fn known(client: &Client, request: &Element) -> Option<KnownFolders> {
     entries.iter().map(entry).collect()
 }
 
-/// Stores the new list, and returns its key.
+/// Stores the folder list that the device is about to be sent, and returns the list's sync key.
 async fn keep(client: &Client, old: &KnownFolders, new: &KnownFolders) -> Result<Element, Problem> {
     let (old, new) = (pack(old), pack(new));
     let keep = |device: &mut Device| {
@@ -224,7 +224,8 @@ async fn create(
     listed: &[ListedFolder],
     known: &KnownFolders,
 ) -> FolderResult<MailboxId> {
-    // An existing folder that the device does not know yet is taken as the one that it asks for, as after a lost answer.
+    // If the folder exists but the device does not know it yet, report it as created: the answer to an earlier attempt may have been
+    // lost.
     let existing = |it: &ListedFolder| -> FolderResult<MailboxId> {
         if known.contains_key(&it.folder.id()) || it.folder.key.account != client.account {
             return Err(Ok(EXISTS));

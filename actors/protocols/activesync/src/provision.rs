@@ -16,7 +16,8 @@ const WIPE_REQUESTED: u8 = 140;
 const NOT_PROVISIONED: u8 = 142;
 const BAD_POLICY_KEY: u8 = 144;
 
-/// The key of the policy when it is offered, or accepted. The policy never changes, so neither key is stored.
+/// The ActiveSync policy key: the temporary key that is offered, or the final key after the device has accepted the policy. The policy
+/// never changes, so neither key is stored.
 fn policy_key(client: &Client, is_accepted: bool) -> u32 {
     let [a, b, c, d, ..] = client.hash("policy", &[&[is_accepted.into()]]);
     // The key must not be 0, and has only 31 bits, because some clients read it as a signed number.

@@ -19,7 +19,8 @@ use crate::{
 };
 
 const DAY: i64 = 86_400;
-/// The groups of senders in the protocol, each with the narrowest audience that includes it.
+/// The groups of senders in ActiveSync's out-of-office settings, each with the narrowest of our audiences (colleagues, contacts,
+/// everybody) that includes the group.
 const GROUPS: [(activesync::Tag, Audience); 3] = [
     (tags::AppliesToInternal, Audience::Colleagues),
     (tags::AppliesToExternalKnown, Audience::Contacts),

@@ -407,7 +407,8 @@ pub(crate) fn estimate(client: &Client, reader: &Reader, request: &Element) -> R
             Some((folder, Some(mut state))) => {
                 state.options = options(collection).unwrap_or(state.options);
                 let (content, mut count) = (folder.open(client, reader)?, 0_u64);
-                // Two rounds, because the state may still be moving its date filter to an earlier target day.
+                // Count in two passes, because the sync state may first have to finish moving its date filter to a day that an earlier
+                // request has set.
                 for _ in 0..2 {
                     state.aim_at(folder.filter_start(client, &state));
                     state.advance(&content, &[], |_, _| {

@@ -62,7 +62,8 @@ pub(crate) async fn report_all(
 
     let advice = "Nobody has got it. It may still be in the outbox or the drafts of your device.";
     let notice = write(client, original, refused, advice).await?;
-    // The store remembers the id of a batch, but not that of an `Accept` alone.
+    // Wrap the command in a batch, so that a retry is recognised: the store remembers the id of a batch, but not the id of a single
+    // `Accept`.
     let remembered = Command::Batch(Batch(vec![notice.command.clone()]));
     client.propose_as(id, remembered).await?;
     Ok(())

@@ -19,7 +19,7 @@ use crate::{
     session::{DavReader, DavSession},
 };
 
-/// Each privilege, the one that contains it, and the level that has it.
+/// Each WebDAV privilege: its namespace, its name, the aggregate privilege that contains it, and the access level that grants it.
 const PRIVILEGES: [(&str, &str, &str, AccessLevel); 14] = [
     (DAV, "all", "", AccessLevel::Owner),
     (DAV, "read", "all", AccessLevel::Read),
@@ -54,7 +54,7 @@ fn privilege(namespace: &'static str, name: &'static str) -> Xml {
     element("privilege").with(Xml::new(namespace, name))
 }
 
-/// `current-user-privilege-set`. A grantee may give a calendar its own name and colour.
+/// The value of `current-user-privilege-set`. A user with whom a calendar is shared may give it a name and colour of their own.
 pub(crate) fn privileges(reader: DavReader<'_>, resource: &DavResource) -> Result<Vec<Xml>> {
     let level = level(reader.session, resource);
     let beyond_level = match resource.kind {

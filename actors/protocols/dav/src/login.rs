@@ -11,7 +11,7 @@ use message::AccountId;
 use operation_schema::Problem;
 use store::record::directory::Protocol;
 
-/// The purpose for which a credential must stay valid while a transfer runs, and while a push subscription exists.
+/// The protocol for which a credential must stay valid while an upload or download runs, and while a push subscription exists.
 pub(crate) const PURPOSE: Purpose = Purpose::Live(Protocol::Dav);
 
 /// The credential of an account, or the response that refuses the request.

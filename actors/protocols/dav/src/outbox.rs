@@ -23,7 +23,7 @@ const MAX_REPEATED: usize = 2048;
 
 struct BusyRequest {
     range: TimeRange,
-    /// A VFREEBUSY with UID and ORGANIZER.
+    /// A VFREEBUSY with the request's UID and ORGANIZER, which are repeated in the answer for each attendee.
     repeated: Component,
     attendees: Vec<Property>,
 }

@@ -109,7 +109,7 @@ pub(crate) async fn respond(
     ))
 }
 
-/// The writer of the remaining pages, and the time spent so far.
+/// What is left of a long answer: the function that writes its remaining pages, and the time spent so far.
 type Rest = (Box<dyn PageWriter>, Duration);
 
 async fn next(session: &DavSession, text: String, (mut fill, spent): Rest) -> Result<(Bytes, Option<Rest>)> {

@@ -39,7 +39,7 @@ pub(crate) const REGISTRATIONS: &str = "/dav/push/";
 const MAX_OF_ACCOUNT: usize = 8;
 const MAX_SUBSCRIPTIONS: usize = 100;
 
-/// Names a collection or subscription without revealing anything. RFC 8030 §5.4 allows 32 characters.
+/// A short hash that identifies a collection or subscription without revealing anything about it. RFC 8030 §5.4 allows 32 characters.
 fn digest(octets: &[u8]) -> String {
     BASE64URL_NOPAD.encode(blake3::hash(octets).as_bytes().split_at(16).0)
 }
@@ -48,7 +48,7 @@ pub(crate) fn topic(collection: MailboxId) -> String {
     digest(collection.as_bytes())
 }
 
-/// The name of the record with the credential that has made a subscription. The record expires with the subscription.
+/// The name of the store record that says which credential has created a push subscription. The record expires with the subscription.
 fn maker_name(collection: MailboxId, subscription: &PushSubscription) -> String {
     let id = format!("{collection}/{}", digest(subscription.url.as_bytes()));
     provenance_name(subscription.account, "dav-push", id)

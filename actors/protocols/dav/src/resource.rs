@@ -53,9 +53,9 @@ pub(crate) enum ResourceKind {
     Outbox(AccountId),
     Collection(Arc<Collection>),
     Item(Arc<Collection>, Box<Item>),
-    /// An unused name in a collection.
+    /// The URL names an item that does not exist, in a collection that does.
     NoItem(Arc<Collection>),
-    /// An unused name in the user's own home.
+    /// The URL names a calendar or address book that does not exist, in the user's own home collection.
     NoCollection(HomeKind, String),
     /// Any other URL, also one that the user may not know about.
     Nothing,

@@ -1,4 +1,5 @@
-//! Which requests a restricted password may send. A method or report that is not listed here is refused.
+//! Which requests a restricted password (an app password that may use only a part of the account) may send. A method or report that is
+//! not listed here is refused.
 //!
 //! The crate `groupware` hides collections, lowers their level and checks each change. This file covers what DAV answers by itself.
 
@@ -15,7 +16,7 @@ use crate::{
 
 const REFUSED: GroupwareError = GroupwareError::Forbidden("this is not possible with a restricted password");
 
-/// Refuses a password that names neither calendars nor contacts.
+/// Refuses a restricted app password that gives access to neither calendars nor contacts.
 pub(crate) fn check_login(user: &User) -> Result<()> {
     let is_open = |kind| user.access().collections(kind).is_some();
     if !CollectionKind::ALL.into_iter().any(is_open) {
@@ -43,7 +44,7 @@ pub(crate) fn check_method(call: &DavCall) -> Result<()> {
     }
 }
 
-/// Refuses a restricted password the search for people, which would list the accounts of the tenant.
+/// Refuses the reports that search for people if the app password is restricted, because they would list the accounts of the tenant.
 pub(crate) fn check_report(session: &DavSession, report: &DavReport) -> Result<()> {
     match report {
         DavReport::Query(..)

@@ -47,7 +47,7 @@ pub struct Request {
     pub is_secure: bool,
     /// Becomes true when the connection is to end.
     pub(crate) is_draining: watch::Receiver<bool>,
-    /// A handler that may wait for minutes (long polling) sets this mark.
+    /// A flag that a handler sets if it may wait for minutes (long polling).
     pub waiting: WaitingMark,
 }
 
@@ -56,7 +56,7 @@ pub struct Request {
 pub struct WaitingMark(Arc<AtomicBool>);
 
 impl WaitingMark {
-    /// Sets the mark. It stays set until the connection's next request.
+    /// Flags the request as long-polling. The flag stays set until the connection's next request.
     pub fn set(&self) {
         self.0.store(true, Ordering::Relaxed);
     }

@@ -105,7 +105,7 @@ fn presented(verifier: Verifier, site: &Site, request: &Request) -> Result<Crede
     Ok(credential)
 }
 
-/// The session in a slot of the browser, with its proof if it has one.
+/// The session whose cookie is in a slot (one of a browser's numbered sessions), with its last re-authentication if there was one.
 fn session_in(slot: Slot, verifier: Verifier, site: &Site, request: &Request) -> Result<Credential, Problem> {
     let secret = slot.cookie().of(request);
     let secret = secret.ok_or_else(|| Problem::unauthorized("log in, or send a bearer token"))?;
@@ -298,7 +298,7 @@ fn describe(site: &Site, credential: &Credential) -> Value {
     })
 }
 
-/// Begins a session in the slot of the request.
+/// Begins a session in the slot that the request names. A browser can have several sessions, each in a numbered slot.
 async fn begin_session(
     site: &Site,
     request: &Request,
@@ -349,7 +349,7 @@ async fn end_session(site: &Site, request: &Request, slot: Slot) -> Result<(), P
     }
 }
 
-/// Ends the session of the slot that the request names, or else all sessions of the browser.
+/// Ends the one session of the browser that the request names with `?slot=`, or else all sessions of the browser.
 async fn log_out(site: &Site, request: &Request) -> Result<Response, Problem> {
     browser::check_forgery(request)?;
     if let Err(error) = authenticate_for_setup(site, request)

@@ -18,7 +18,7 @@ const PERIOD: Duration = Duration::from_hours(1);
 #[derive(Default)]
 pub struct MailAccesses(Mutex<HashMap<MailAccess, Instant>>);
 
-/// Credential, account and scope.
+/// Identifies an access to another person's mail: the id of the credential, the account that is accessed, and the scope.
 type MailAccess = (String, AccountId, &'static str);
 
 impl MailAccesses {

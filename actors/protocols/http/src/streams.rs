@@ -99,7 +99,7 @@ impl<K: StreamKind> Actor for StreamActor<K> {
         let mut task = ctx.tasks();
         task.spawn("stream", async move {
             work.await;
-            // A call waits until the actor has started.
+            // Use a call, because a call waits until the actor has started, while a cast (a message without a reply) could be lost.
             let _ = Box::pin(actor.call(CALL_LIMIT, Msg::Ended)).await;
         });
         Ok(State { caller, _task: task })

@@ -111,7 +111,7 @@ impl MailAccount {
         service
             .views
             .set_budget(context.config().imap.view_cache.as_bytes() as usize);
-        // From here on every key is made with the tenant, as in IMAP.
+        // Use the store of all tenants, as IMAP does: from here on, every store key is built with this account's tenant.
         Self {
             tenant,
             id,
@@ -121,7 +121,7 @@ impl MailAccount {
         }
     }
 
-    /// The same account, as far as a credential may use it.
+    /// Limits this handle of the account to what a credential with this access may use.
     #[must_use]
     pub fn with_access(self, access: Access) -> Self {
         Self { access, ..self }
@@ -182,8 +182,9 @@ impl MailAccount {
         .await
     }
 
-    /// The messages of a mailbox, if it belongs to the account and the caller may read it. The key does not prove the owner:
-    /// accounts share partitions. Blocks.
+    /// The list of a mailbox's messages; `None` unless the mailbox belongs to the account and the caller may read it. The owner is
+    /// checked in the mailbox's record: several accounts share one key range (partition) of the store, so a lookup by mailbox id can also
+    /// find another account's mailbox. Blocks.
     ///
     /// # Errors
     /// When the store cannot be read.
@@ -199,7 +200,7 @@ impl MailAccount {
         }
     }
 
-    /// A message of a view. Nothing is read yet.
+    /// Makes a handle for one message in a mailbox's list. Nothing is read from the store yet.
     pub fn open(&self, mailbox: MailboxId, view: &MailboxView, row: &MessageRow) -> StoredMail {
         StoredMail {
             id: MailId {

@@ -62,7 +62,7 @@ impl EmailAccount {
         }
     }
 
-    /// The same mail as a credential with this access sees it.
+    /// Limits this view of the account's mail to what a credential with this access sees.
     #[must_use]
     pub fn with_access(self, access: Access) -> Self {
         Self { access, ..self }
@@ -177,7 +177,7 @@ impl EmailAccount {
         Ok((id, Command::CreateMailbox(create)))
     }
 
-    /// A name for something that is cached for this user and account. Credentials with different restrictions share nothing.
+    /// A cache key for data of this user and account, made from `parts`. Credentials with different restrictions share nothing.
     #[must_use]
     pub fn cache_name(&self, parts: &[&str]) -> Id {
         let access = format!("{:?}", self.access);

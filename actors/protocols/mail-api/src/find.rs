@@ -25,9 +25,9 @@ use crate::{
 pub(crate) const MAX_FOUND: u64 = 100;
 /// The most words and phrases in a search.
 const MAX_WORDS: usize = 32;
-/// The [work](Matcher::work) after which counting is given up: about two seconds.
+/// The search effort ([`Matcher::work`]) after which counting the matches is given up: about two seconds.
 const MAX_COUNTING_WORK: usize = 6 * MAX_WORK;
-/// The amount of [work](Matcher::work) that reading the list of a message's parts counts as.
+/// The search effort ([`Matcher::work`]) that is charged for reading the list of a message's MIME parts.
 const PARTS_WORK: usize = 2048;
 
 /// Search the messages of several mailboxes, the newest first
@@ -94,7 +94,7 @@ struct SearchFilter<'s> {
     mailboxes: BTreeSet<MailboxId>,
     texts: Vec<Vec<TextKey>>,
     matchers: BTreeMap<MailboxId, Matcher>,
-    /// The [work](Matcher::work) of all tests so far.
+    /// The search effort ([`Matcher::work`]) that all tests have used so far.
     work: usize,
 }
 

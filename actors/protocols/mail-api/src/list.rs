@@ -28,9 +28,9 @@ use crate::{
 /// The default and the maximum number of messages on a page.
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 1000;
-/// The [work](Matcher::work) after which a page ends: about a third of a second.
+/// The search effort ([`Matcher::work`]) after which a page of results ends: about a third of a second.
 pub(crate) const MAX_WORK: usize = 32 << 20;
-/// The work that one byte of listed header fields counts as, so that a page has at most 2 MiB of them.
+/// The search effort that is charged for each byte of listed header fields, so that a page has at most 2 MiB of them.
 const LISTED_OCTET_WORK: usize = 16;
 const MAX_WAIT: Duration = Duration::from_secs(120);
 
@@ -65,7 +65,8 @@ impl Operation for MailMailboxes {
         let mut entries = context
             .read(move |store| mailboxes(&store.snapshot(), tenant, id))
             .await?;
-        // The counts tell about the messages, so the right to see the name is not enough.
+        // List only mailboxes that the caller may read. The right to see the name is not enough, because the counts reveal something
+        // about the messages.
         entries.retain(|entry| account.rights(entry.id).has(Rights::READ));
 
         let row = |MailboxEntry { id, mailbox, state }| MailboxOverview {

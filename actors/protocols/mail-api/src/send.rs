@@ -39,7 +39,7 @@ use crate::{
     overview::addresses,
 };
 
-/// The name of the client in the Received field, the trail and the log.
+/// The name of the client in the Received field, the message's history and the log.
 const CLIENT: &str = "api";
 /// The value of Retry-After when a limit of submission is reached. The reply's text says how long the limit lasts.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
@@ -167,7 +167,7 @@ impl MailSendRaw {
         sending.await?
     }
 
-    /// The function that logs why the message has not got to a session.
+    /// Returns a function that logs why the message was refused before it reached an SMTP submission session.
     fn refusal_log<'a>(
         &self,
         parts: &'a Parts,
@@ -257,7 +257,8 @@ impl MailSendRaw {
     }
 }
 
-/// The token of a restricted caller, by which the submission session decides about the sender.
+/// The caller's token if it is restricted to a part of the account. The submission session uses the token to decide which sender
+/// addresses are allowed.
 fn restricted_credential(
     context: &AdminContext,
     call: &Call,
@@ -305,7 +306,7 @@ pub struct SendOnce {
     pub address: EmailAddress,
     /// The address of the client.
     pub peer: IpAddr,
-    /// The client's name in the Received field, the trail and the log.
+    /// The client's name in the Received field, the message's history and the log.
     pub client: &'static str,
     /// The message, with CRLF at the ends of its lines. Its header names the recipients.
     pub text: Vec<u8>,

@@ -1,4 +1,5 @@
-//! Texts that the record of rules has no field for. They are [comments at the top of its script](MailRules::annotations), in base64.
+//! Annotations: texts that belong to an account's mail rules, but have no field in the stored record. They are kept as [comments at the
+//! top of its script](MailRules::annotations), in base64.
 
 use base64ct::{Base64, Encoding};
 use store::record::script::MailRules;
@@ -16,12 +17,12 @@ pub(crate) fn set(rules: &mut MailRules, name: &str, text: Option<&str>) {
     let encoded = text.map(|text| Base64::encode_string(text.as_bytes()));
     let mut all = Vec::from_iter(rules.annotations().filter(|(other, _)| *other != name));
     all.extend(encoded.as_deref().map(|value| (name, value)));
-    // Earlier versions look for the HTML of the reply in the first line only.
+    // The HTML of the vacation reply comes first, because earlier versions look for it only in the script's first line.
     all.sort_by_key(|(name, _)| *name != crate::vacation_html::NAME);
     rules.source = all.into_iter().map(comment).collect();
 }
 
-/// The lines with which the script must begin.
+/// The comment lines with the rules' annotations (texts without a field of their own), with which the generated script must begin.
 pub(crate) fn comments(rules: &MailRules) -> String {
     rules.annotations().map(comment).collect()
 }

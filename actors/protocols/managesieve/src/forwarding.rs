@@ -159,7 +159,8 @@ pub fn replace(rules: &mut MailRules, target: Option<(&EmailAddress, bool)>) {
     }
 }
 
-/// The commands that make the forwardings of a tenant follow a renamed account, and notes on the scripts that do not. Blocks.
+/// Returns the commands that point a tenant's forwardings at the new address of a renamed account, and notes for the administrator about
+/// the Sieve scripts that are not updated. Blocks.
 ///
 /// # Errors
 /// When the store cannot be read.

@@ -1,4 +1,4 @@
-//! Operations on rules and the vacation reply, for people who write no Sieve. Their receipts do not say what a rule matches:
+//! Operations on rules and the vacation reply, for people who write no Sieve. Their audit entries do not say what a rule matches, because
 //! administrators without the mail scopes read the audit log.
 
 use directory::{
@@ -165,7 +165,7 @@ impl RuleAdd {
                 Problem::failed("there is a rule for these messages; delete it first").in_field("value"),
             );
         }
-        // The id is derived from the time, so that an old receipt or page does not name a later rule.
+        // The id is derived from the time, so that the id in an old undo command or web page does not match a later rule.
         let id = rules
             .iter()
             .map(|rule| rule.id.wrapping_add(1))
@@ -489,7 +489,7 @@ pub async fn change_rules<T>(
     change_rules_if(context, None, address, change).await
 }
 
-/// The same as [`change_rules`], under a condition if there is one.
+/// Changes the rules like [`change_rules`], but commits the change only if the given precondition still holds.
 ///
 /// # Errors
 /// Fails like [`change_rules`], and also if the condition does not hold.

@@ -1,4 +1,5 @@
-//! Rules that are a search with actions. They are an annotation of the other rules, in JSON.
+//! Rules that are a search with actions. They are stored as JSON in an annotation: a comment at the top of the script of the account's
+//! other rules.
 
 use message::mailbox::{Keyword, MAX_KEYWORDS, MailboxName};
 use operation_schema::Problem;

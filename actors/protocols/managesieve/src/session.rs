@@ -50,7 +50,7 @@ pub fn settings(
     })
 }
 
-/// The state of a session after a turn, from which it continues after a crash.
+/// The state of a session after it has handled a command. A crashed session continues from this state.
 #[derive(Clone, Debug)]
 struct Checkpoint(ManageSieveServer);
 

@@ -1,4 +1,5 @@
-//! Who gets the vacation reply. It is an annotation of the rules, and a test in their script.
+//! Who gets the vacation reply. This audience is stored as a comment (annotation) in the Sieve script of the account's rules, and
+//! enforced by a test in that script.
 //!
 //! A version without audiences finds that test false, and sends no reply. But it would drop the test when it saves the rules, so
 //! an audience can be limited only when all nodes have `FORMAT_LEVEL`.
@@ -31,7 +32,7 @@ pub enum Audience {
 }
 
 impl Audience {
-    /// The senders that this audience includes, for a receipt.
+    /// The senders that this audience includes, in words for the description of a change.
     pub(crate) fn in_words(self) -> &'static str {
         match self {
             Self::Colleagues => "colleagues",

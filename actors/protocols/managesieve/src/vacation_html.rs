@@ -1,4 +1,4 @@
-//! The HTML form of the vacation reply, which is an annotation of the rules. RFC 8621 §8
+//! The HTML form of the vacation reply, which is stored as a comment (annotation) in the Sieve script of the account's rules. RFC 8621 §8
 
 use store::record::script::{MailRules, VacationReply};
 

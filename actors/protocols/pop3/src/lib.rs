@@ -46,7 +46,7 @@ pub fn settings(config: &Config, listener: &Listener, security: &Security) -> Se
     })
 }
 
-/// The state of a session after a turn, from which it continues after a crash.
+/// The state of a session after it has handled a command. A crashed session continues from this state.
 #[derive(Clone, Debug)]
 struct Checkpoint {
     server: Pop3Server,

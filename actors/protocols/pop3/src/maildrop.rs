@@ -29,7 +29,8 @@ const OPEN_ATTEMPTS: usize = 3;
 /// The most messages that one store command removes.
 const EXPUNGE_AT_ONCE: usize = 500;
 
-/// A lease that lives as long as the connection. Its reference is weak, because the state of the connection contains the lease.
+/// Makes the lease (the handle that keeps the mailbox locked) for a connection. Its reference is weak, because the state of the
+/// connection contains the lease.
 pub(super) fn lease(state: &Arc<ConnectionState>) -> Lease {
     let state = Arc::downgrade(state);
     Lease::waking(move || {

@@ -36,7 +36,7 @@ pub(crate) enum Target {
     Operation(Arc<Endpoint>),
     /// The operation of a command line in the body.
     Command,
-    /// The operation that undoes the change with this receipt.
+    /// The operation that undoes the change with this id in the audit log (its receipt).
     Undo(String),
 }
 

@@ -28,7 +28,7 @@ use self::{
     stream::{EventSource, EventStream, may_see},
 };
 
-/// How long a request waits for the hub.
+/// How long a request waits for the hub: the actor that distributes events to the streams.
 const CALL_LIMIT: Duration = Duration::from_secs(30);
 
 /// The actors of event streams.

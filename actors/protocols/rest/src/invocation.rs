@@ -197,7 +197,8 @@ impl Invocation {
         }
 
         self.check_objects(&caller)?;
-        // A recovery address tells an attacker which mailbox to target, so reading it needs the rank, too.
+        // Reading a recovery address needs the same check of the caller's rank against the account as a change, because the address tells
+        // an attacker which mailbox to target.
         let shows_secrets = Scopes::MAIL.has(route.scope) || route.path.ends_with("/recovery");
         if let Some(address) = account
             && (!self.endpoint.is_read() || shows_secrets)
@@ -207,7 +208,8 @@ impl Invocation {
         Ok(caller)
     }
 
-    /// Asks for re-authentication instead of refusing, if the session has lost a role with the scope for this request.
+    /// Asks for re-authentication instead of refusing, if the session's administrator role has lapsed, and that role has the scope for
+    /// this request.
     fn unless_role_has_lapsed(&self, client: &ApiClient, refusal: Problem) -> Problem {
         let lapsed = client.credential.lapsed_role();
         let could_be_allowed = lapsed.is_some_and(|role| role.scopes().has(self.endpoint.route.scope));

@@ -11,7 +11,8 @@ use super::{
     paging::{MAX_LIMIT, list_schema},
 };
 
-/// Routes that are also described below `/tenants/{tenant}`. All routes for tenants work there.
+/// The routes that the OpenAPI description also lists below `/tenants/{tenant}`. All other routes for tenants work there, too, but are
+/// not listed.
 const OF_TENANT: [&str; 5] = ["/domains", "/accounts", "/aliases", "/tokens", "/webhooks"];
 
 pub(crate) fn describe(endpoints: &Endpoints) -> Bytes {

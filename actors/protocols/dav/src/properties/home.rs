@@ -11,7 +11,8 @@ use crate::{
     session::{DavReader, DavSession},
 };
 
-/// The kind of the collection that keeps the properties, if the resource is a home of the user.
+/// If the resource is the user's calendar home or address book home, the kind of the default collection that stores the home's
+/// properties.
 pub(crate) fn keeper(session: &DavSession, resource: &DavResource) -> Option<CollectionKind> {
     match resource.kind {
         ResourceKind::Home(_, owner) if owner != session.user.account => None,
@@ -21,7 +22,7 @@ pub(crate) fn keeper(session: &DavSession, resource: &DavResource) -> Option<Col
     }
 }
 
-/// The properties of a home of the user; none for another resource.
+/// The dead (client-defined) properties of the user's calendar home or address book home; none for any other resource.
 pub(super) fn read(reader: DavReader<'_>, resource: &DavResource) -> Result<Properties> {
     let Some(kind) = keeper(reader.session, resource) else {
         return Ok(Properties::new());

@@ -244,7 +244,8 @@ impl PropertySubject<'_> {
         format!("{}{}/", self.session().principal_url(account), proxy_name(level))
     }
 
-    /// A URL in a home of a principal. Some clients ask the URL that they were given, without looking for the principal.
+    /// The URL of `path` in a principal's home collection, such as its calendar home. The DAV root answers for the user, because some
+    /// clients query the URL that they were given, without looking for the principal.
     pub(super) fn below_home(&self, home: HomeKind, path: &str) -> Result<PropertyValue> {
         let account = match self.resource.kind {
             ResourceKind::Root | ResourceKind::Principals => Some(self.session().user.account),
@@ -296,7 +297,8 @@ impl PropertySubject<'_> {
         Ok(default.map(|it| format!("{home}{}/", dav::path::encode(&it.name))))
     }
 
-    /// The [first calendar](access::first_calendar) of each account, as far as the user can read it.
+    /// Each account's [first calendar](access::first_calendar), whose sharing defines the account's delegates, if the user can read that
+    /// calendar.
     fn first_calendars(&self) -> Result<impl Iterator<Item = Collection>> {
         let mut calendars = Vec::from_iter(self.reader.readable(HomeKind::Calendars)?);
         let mut firsts = BTreeSet::new();

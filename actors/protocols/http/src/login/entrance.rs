@@ -1,9 +1,10 @@
-//! Which restricted tokens each part of the web listener takes. A part that names no [`Entrance`] takes none.
+//! Which restricted tokens (tokens that may use only a part of an account) each part of the web listener takes. A part that names no
+//! [`Entrance`] takes none.
 
 use access::Credential;
 use operation_schema::Problem;
 
-/// A protocol that keeps to the [restriction](Credential::access) of a token.
+/// A part of the web listener that accepts restricted tokens, because it enforces their [restriction](Credential::access).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Entrance {

@@ -39,7 +39,7 @@ const MAX_EXCHANGES: usize = 16;
 /// The pages at which users begin a login, and to which they return. The secret begins with the name of the page.
 const ACCOUNT_PAGES: [&str; 2] = ["mail", "account"];
 
-/// Given instead of the page to return to, when a login at the identity provider is only a [proof](access::proof) for an open session.
+/// Given instead of the page to return to, when a login at the identity provider only [re-authenticates](access::proof) an open session.
 const PROOF: &str = "proof";
 
 /// Where the browser goes after a failure. The log has the reason.

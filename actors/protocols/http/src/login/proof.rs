@@ -92,7 +92,7 @@ pub(super) fn keeping_session(error: Problem) -> Problem {
     }
 }
 
-/// Gives the browser the cookie of a proof that has passed, and describes the session with it.
+/// Completes a successful re-authentication: sets the cookie that records it, and answers with the description of the session.
 pub(super) fn accept(
     site: &Site,
     request: &Request,

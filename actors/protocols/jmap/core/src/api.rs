@@ -61,7 +61,8 @@ pub(crate) async fn respond(
 
     let mut turn = None;
     if request.length().is_none_or(|length| length > LARGE_BODY) {
-        // Take the user's turn first, so that the tenant's permit is not held while the user's other responses are read slowly.
+        // Take one of the user's permits for running requests first, so that the tenant's permit for a large body is not held while the
+        // user's other responses are read slowly.
         turn = Some(take_turn(call).await?);
         let limits = &call.context().limits;
         let grace = call.config().web.timeout;
@@ -182,7 +183,7 @@ pub(crate) async fn run(
         if !has_changes {
             admission.take_answer(text.len())?;
         }
-        // A large response keeps the user's turn until it is sent.
+        // A large response keeps the user's permit for a running request until the response is sent.
         if text.len() > LARGE_BODY {
             admission.keep(turn);
         }

@@ -152,7 +152,8 @@ impl JmapCall {
             return self.open_stored(store, &id);
         };
 
-        // The content of a signature may be in pieces, so it has no place in the stored blob.
+        // The content inside an S/MIME signature may be split into pieces, so it is no byte range of the stored blob, and must be
+        // unwrapped.
         let Some((_, parts)) = split_blob_id(&format!("S{inside}")).filter(|(name, _)| *name == "S") else {
             return Ok(None);
         };
@@ -250,7 +251,8 @@ impl JmapCall {
             .await?;
         self.commit(vec![command]).await?;
 
-        // After a kill at this point, the client has no id and the upload expires.
+        // If the process is killed before the upload's owner is recorded, no harm is done: the client has no blob id, and the upload
+        // expires.
         upload_owner::record(self, blob.sealed.blob.id).await?;
         Ok(id)
     }

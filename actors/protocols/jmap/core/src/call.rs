@@ -59,7 +59,7 @@ type FindBlob = fn(&JmapCall, &Store, &str) -> Result<Option<BlobSource>>;
 type RunMethod = fn(JmapCall, MethodArguments) -> BoxFuture<'static, Result<Value>>;
 
 impl Capability {
-    /// The defaults of the fields.
+    /// A capability with default values, from which the definitions of capabilities take their remaining fields.
     pub const EMPTY: Self = Self {
         uri: "",
         session: |_| serde_json::json!({}),
@@ -91,12 +91,12 @@ pub struct JmapMethod {
     /// disconnects.
     pub(crate) is_change: bool,
     pub(crate) has_account: bool,
-    /// Whether `masks:write` suffices in place of the scope.
+    /// Whether the scope `masks:write` (managing masked addresses) suffices in place of the method's usual scope.
     pub(crate) is_for_masks: bool,
     /// The part of the account from which the state in the method's `ifInState` is computed.
     pub(crate) state_of: Option<AccountPart>,
     pub(crate) sensitivity: fn(&MethodArguments) -> Sensitivity,
-    /// Which restricted credentials may call the method.
+    /// Which restricted credentials (those limited to a part of the account) may call the method.
     takes_restricted: fn(&Access) -> bool,
 }
 
@@ -156,8 +156,8 @@ impl JmapMethod {
         self
     }
 
-    /// Marks a method that keeps to [`JmapCall::access`] in all that it shows and changes. Other methods refuse restricted
-    /// credentials.
+    /// Lets restricted credentials, which may use only a part of an account, call this method. The method must enforce
+    /// [`JmapCall::access`] in all that it shows and changes. Other methods refuse such credentials.
     #[must_use]
     pub const fn for_restricted(self) -> Self {
         self.for_restricted_if(|_| true)
@@ -251,7 +251,7 @@ impl JmapCall {
         &self.client.login.access
     }
 
-    /// The same call for another account. This checks no rights.
+    /// A copy of this call's context that is about another account. This checks no rights.
     #[must_use]
     pub fn with_account(&self, account: AccountId) -> Self {
         Self {
@@ -355,7 +355,7 @@ impl JmapCall {
         Ok(user.with_condition(self.condition.clone()))
     }
 
-    /// Whether a change was refused for `ifInState`, as all further ones of this call will be.
+    /// Whether a change was refused because `ifInState` no longer matches. All further changes of this call will then be refused, too.
     pub async fn is_outdated(&self) -> bool {
         match self.condition() {
             Some(condition) => condition.verdict().await != Verdict::Held,
@@ -419,7 +419,7 @@ impl JmapCall {
         credential_with_id(&self.directory(), self.user, &self.client.login.id)
     }
 
-    /// Begins to watch the credential, for a stream.
+    /// Returns a watch that signals when the client's credential is no longer valid, so that a push stream can be closed.
     pub(crate) fn end_of_login(&self) -> Result<CredentialEnd> {
         let credential = self.credential();
         let credential = credential.ok_or_else(|| Problem::unauthorized("the log-in has ended"))?;

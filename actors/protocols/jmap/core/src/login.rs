@@ -76,7 +76,7 @@ impl JmapLogin {
         Self::of_owner(&snapshot, account, id, snapshot.access_of(password), request.peer)
     }
 
-    /// The owner of an account, with the scopes for its mail that `access` leaves.
+    /// Makes a login as the owner of an account, with those mail scopes that the credential's restriction (`access`) allows.
     pub(crate) fn of_owner(
         snapshot: &DirectorySnapshot,
         account: AccountId,

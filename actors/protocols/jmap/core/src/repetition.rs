@@ -40,7 +40,7 @@ pub(crate) async fn identify(
 }
 
 impl JmapCall {
-    /// The memo for an object that this call creates; `None` unless the request sends mail.
+    /// The saved result (memo) by which a retry finds an object that this call creates; `None` unless the request sends mail.
     pub async fn memo(&self, creation_id: &str) -> Result<Option<Memo>> {
         let Some(request) = &self.request.digest else {
             return Ok(None);

@@ -19,7 +19,7 @@ use crate::{
 };
 
 pub(crate) const CORE_URI: &str = "urn:ietf:params:jmap:core";
-/// The objects of these two capabilities depend on the request, so they are not part of the session state.
+/// The URIs of the WebSocket and VAPID capabilities. Their objects depend on the request, so they are not part of the session state.
 pub(crate) const WEBSOCKET: &str = "urn:ietf:params:jmap:websocket";
 pub(crate) const VAPID: &str = "urn:ietf:params:jmap:webpush-vapid";
 
@@ -43,7 +43,7 @@ impl JmapCall {
         Ok([self.user].into_iter().chain(owners).collect())
     }
 
-    /// The same call for the account with this id, if that is in the session of the user.
+    /// A copy of this call's context for the account with this id; `None` unless that account is in the user's JMAP session.
     pub async fn of_account(&self, id: &str) -> Result<Option<Self>> {
         let Some(other) = parse_account_id(id).map(|account| self.with_account(account)) else {
             return Ok(None);

@@ -15,7 +15,8 @@ use crate::{
 /// The minimum size charged for a blob. It limits an item to a few hundred blobs, each of which may need a read of another item.
 const MIN_BLOB_OCTETS: usize = MAX_OBJECT_SIZE / 256;
 
-/// The property with the entries, and their members for the URL and the media type.
+/// The JSON names for embedded files: the property that lists them (`media` or `links`), and each entry's members for the URL and the
+/// media type.
 fn names(kind: ItemType) -> [&'static str; 3] {
     kind.select(["media", "uri", "mediaType"], ["links", "href", "contentType"])
 }

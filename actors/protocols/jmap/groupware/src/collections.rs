@@ -52,7 +52,8 @@ fn rights(kind: ItemType) -> &'static [(&'static str, AccessLevel)] {
     )
 }
 
-/// The key of a property that only JMAP has. A grantee does not inherit the owner's value.
+/// The storage key of a calendar or address book property that only JMAP has. Users with whom it is shared have another key, so they do
+/// not inherit the owner's value.
 fn key_of(call: &JmapCall, name: &str) -> String {
     format!("{}.{name}", if call.is_own() { "jmap" } else { "jmap-grantee" })
 }
@@ -180,7 +181,7 @@ pub(crate) fn states(kind: ItemType, call: &JmapCall, store: &Store) -> Result<V
     })
 }
 
-/// Reads after the user's default collections have been created.
+/// Creates the user's default calendar and address book if they are missing, and then runs `reading`.
 async fn read_all<T: Send + 'static>(
     kind: ItemType,
     call: &JmapCall,

@@ -32,7 +32,7 @@ enum ItemTest<F> {
 }
 
 type ItemFilter<F> = QueryFilter<Vec<ItemTest<F>>>;
-/// An id, with a key for each comparator.
+/// A result of a query: the object's id, and its sort key for each comparator.
 type QueryMatch = (String, Vec<String>);
 
 struct ItemQuery {

@@ -35,11 +35,11 @@ use tenancy::notices::write_mail;
 const TYPE: &str = "Reminder";
 /// The pause after a push service has failed.
 const RETRY: Duration = Duration::from_secs(30);
-/// How long the mark of a sent reminder is kept. A reminder is due for at most a day, and its mark must outlast that.
+/// How long the record that a reminder was sent is kept. A reminder is due for at most a day, and the record must outlast that.
 const MARK_KEPT: Duration = Duration::from_hours(25);
 /// A reminder that a wrong clock has sent more than this before its time is sent again on time.
 const MAX_EARLY: Duration = Duration::from_hours(1);
-/// An account with this many marks of sent reminders gets no further reminders. This bounds what a day's events can cause.
+/// An account with this many records of sent reminders gets no further reminders. This bounds what a day's events can cause.
 const MAX_MARKS: usize = 500;
 
 /// The job of the actor `/reminders`.
@@ -212,8 +212,8 @@ impl<'c> Sender<'c> {
         Ok(())
     }
 
-    /// The name of the mark that a reminder was sent. The name does not depend on the calendar, so an event that is moved to
-    /// another calendar does not remind again.
+    /// The name of the store record that says that a reminder was sent by push or by mail (`way`). The name does not depend on the
+    /// calendar, so an event that is moved to another calendar does not remind again.
     fn mark(&self, reminder: &DueReminder, way: &str) -> String {
         let lead = reminder.start - reminder.at;
         let id = digest(&format!("{} {} {lead}", reminder.uid, reminder.start_when));
@@ -253,7 +253,7 @@ fn marks(reader: &Reader<'_>, owner: &User) -> Result<BTreeSet<String>> {
     Ok(marks)
 }
 
-/// Deletes the marks of reminders whose time has not come. A clock that was ahead has sent those.
+/// Deletes the records of sent reminders whose time has not come yet. Such reminders were sent while the clock was ahead.
 async fn forget_early_marks(owner: &User) -> Result<()> {
     let (tenant, prefix) = (owner.tenant, prefix(owner));
     let last_plausible_expiry = owner.groupware.node.clock.latest() + MAX_EARLY + MARK_KEPT;

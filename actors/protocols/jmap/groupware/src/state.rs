@@ -43,7 +43,8 @@ pub(crate) fn decode<const N: usize>(state: &str) -> Result<StateVector<N>> {
     Ok(vector.ok_or(JmapError::new("cannotCalculateChanges"))?)
 }
 
-/// The two MODSEQs of a [`SyncPoint`], and the id up to which the items are not new for the client.
+/// A collection's part of a JMAP state: the two MODSEQs of a [`SyncPoint`], and the highest item id so far. Items with higher ids are new
+/// to the client.
 fn position(collection: &Collection) -> [u64; 3] {
     [
         collection.modseq.get(),

@@ -105,7 +105,8 @@ pub(crate) struct CollectionsView<'r> {
     pub kind: ItemType,
     /// The collections of the account whose items the user may read.
     pub collections: Vec<Collection>,
-    /// The items whose ids do not contain their UID: the index of the collection, and the id there.
+    /// The items whose JMAP id does not contain their UID, by that id. Each value has the position in `collections`, and the item's id in
+    /// that collection.
     hashed: OnceCell<HashMap<String, Vec<(usize, Uid)>>>,
     began: Instant,
     /// The number of lines in the instances that were read so far.

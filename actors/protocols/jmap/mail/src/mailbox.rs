@@ -66,7 +66,7 @@ pub(crate) async fn changes(call: JmapCall, mut args: MethodArguments) -> Result
         list.remember(account);
         let (hash, email_state) = changes.since_state.split_once('.').ok_or(CANNOT_CALCULATE)?;
         let old = list.earlier(account, hash).ok_or(CANNOT_CALCULATE)?;
-        // Which mailbox is Trash matters for the unread threads of all.
+        // If another mailbox has become Trash, the counts of unread threads may have changed in every mailbox.
         let history = emails.history(email_state)?;
         let recounted = history.filter(|_| old.with_role("trash") == list.with_role("trash"));
         let recounted = recounted.map(|history| history.recounted());

@@ -27,7 +27,7 @@ const FIGURE_BYTES: usize = 300;
 #[derive(Default)]
 struct CachedCounts(Mutex<Option<(CountedState, Value)>>);
 
-/// What an answer depends on: the emails, and which mailboxes are Junk and Trash.
+/// The data on which the unread counts depend: the state of the emails, and which mailboxes are Junk and Trash.
 type CountedState = (EmailState, Vec<MailboxId>);
 
 #[derive(Default)]

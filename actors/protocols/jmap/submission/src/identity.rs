@@ -156,7 +156,7 @@ fn is_permitted(call: &JmapCall, address: &str) -> bool {
     })
 }
 
-/// An identity with the properties that a user may change.
+/// Validates the properties of an identity that a user may change, and returns the identity with them.
 fn checked(id: &str, mut object: JsonObject) -> Result<Value> {
     let mut identity = json!({"id": id});
     for name in ["name", "textSignature", "htmlSignature"] {

@@ -178,7 +178,7 @@ pub(crate) fn put(object: &mut Value, property: &str, value: impl Into<Value>) {
     }
 }
 
-/// The condition `name` of RFC 9425 and 9661.
+/// The filter condition `name` of Quota (RFC 9425) and SieveScript (RFC 9661): whether the object's name contains a text, ignoring case.
 pub(crate) fn name_contains(object: &Value, wanted: &Value) -> Option<bool> {
     Some(
         text(object, "name")

@@ -18,7 +18,8 @@ use store::record::masks::{Mask, MaskState};
 
 use crate::listed::{ListedType, QueryTerms, patched, property};
 
-/// The capability of masked addresses. It has no state for push, which would read all masks after each change of the account.
+/// The capability of masked addresses (aliases that hide their owner). It has no state for push, because computing one would read all
+/// masked addresses after each change of the account.
 pub static MASKED_EMAIL: Capability = Capability {
     uri: "https://www.fastmail.com/dev/maskedemail",
     methods: &[
@@ -164,7 +165,7 @@ fn set_error(error: Problem) -> JmapError {
     }
 }
 
-/// Whether an address is a mask, but not of this account.
+/// Whether an address is a masked address (an alias that hides its owner) that does not belong to this account.
 pub(crate) async fn is_foreign(call: &JmapCall, address: &str) -> Result<bool> {
     let address = message::EmailAddress::parse_utf8(address)?;
     if call.directory().tenant_of_mask(&address).is_none() {

@@ -101,7 +101,7 @@ fn update_vacation(rules: &mut MailRules, patch: &PatchObject) -> Result<Value> 
     let wanted = patched(&vacation(rules), patch, VACATION.properties)?;
     let mut object = wanted.as_object().cloned().unwrap_or_default();
     let is_enabled = take_property(&mut object, "isEnabled")?.unwrap_or(false);
-    // A patch that does not name the audience has left the stored one in the object.
+    // If the patch does not name `audience`, the patched object still has the stored audience, which is taken here.
     let audience = take_property(&mut object, "audience")?.unwrap_or(Audience::Everybody);
     let mut take =
         |name| take_property::<String>(&mut object, name).map(|it| it.filter(|it| !it.trim().is_empty()));

@@ -227,7 +227,8 @@ pub(crate) async fn set(call: JmapCall, mut args: MethodArguments) -> Result<Val
     for (creation, properties) in set.creates() {
         let sent = note(send::submit_once(&call, &creation, properties, expected).await);
         if sent.is_ok() {
-            // Stop expecting a revision: the delivery of this submission may change the state at any moment from now on.
+            // Stop checking `ifInState` for the remaining submissions: from now on, the delivery of this one may change the state at any
+            // moment.
             expected = None;
             if let Some(condition) = call.condition() {
                 condition.lift().await;

@@ -108,7 +108,8 @@ struct Awaited {
 }
 
 impl Awaited {
-    /// Whether `now`, which is one of the times in `time`, has reached a deadline. If not, the deadline is awaited.
+    /// Whether `now` has reached a deadline. If not, schedules a check of the account for that deadline. `now` is one of the clock
+    /// readings in `time`.
     fn is_due(&mut self, deadline: Timestamp, now: Timestamp, time: QueueTime) -> bool {
         if deadline > now {
             self.visit_at(time.system() + deadline.since(now));
@@ -283,7 +284,8 @@ async fn advance(
     (owner, awaited)
 }
 
-/// The time that must reach the `send_at` of a held submission. The message is read only after a jump of the clock. Blocks.
+/// The clock reading that is compared with the `send_at` of a held submission: the system's time and the time without clock jumps may
+/// differ. The message is read only after a jump of the clock. Blocks.
 fn deciding_time(view: &View, tenant: TenantId, message: MessageId, time: QueueTime) -> Timestamp {
     if time.is_same_for_all_holds() {
         return time.earliest();

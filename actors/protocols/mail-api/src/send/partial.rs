@@ -52,7 +52,7 @@ impl SendOnce {
         let log_refusal = envelope.refusal_log(&parts, Some(self.peer), self.client, account);
         let text = with_header_end(self.text, &context.config());
 
-        // A header that is too large names nobody here, and `complete` refuses it.
+        // If the header is too large, no recipient is found here, and `complete` refuses the message later.
         let mut refused = Vec::new();
         for address in named_recipients(header_of(&text)).unwrap_or_default() {
             match <EmailAddress as Word>::parse(&address) {

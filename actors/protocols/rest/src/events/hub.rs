@@ -41,7 +41,7 @@ const PRUNE_INTERVAL: Duration = Duration::from_secs(60);
 /// When a client should try again that has too many streams.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
 
-/// A tenant or, as [`SYSTEM_TENANT`], the whole server; and perhaps one account in it.
+/// Whose events are meant: a tenant, or the whole server as [`SYSTEM_TENANT`], and optionally one account in it.
 type Topic = (TenantId, Option<AccountId>);
 
 /// What a stream wants. This only saves work: the stream checks its rights at every event.
@@ -54,7 +54,7 @@ pub(super) struct Interest {
     pub(super) after: Option<String>,
 }
 
-/// What a stream sends. Each has an id after which a client can continue.
+/// An item that an event stream sends to its client. Each item has an id after which the client can resume.
 #[derive(Debug, PartialEq)]
 pub(super) enum Notice {
     /// The stream misses no events from this position on.
@@ -107,13 +107,13 @@ impl Subscriber {
     }
 }
 
-/// The streams and the latest events of a tenant, or of operators. No tenant can push out the events of another.
+/// The streams and the latest events of one tenant, or of the server's operators. No tenant can push out the events of another.
 struct Audience {
     subscribers: HashMap<Option<AccountId>, Vec<Subscriber>>,
     latest: VecDeque<Arc<Event>>,
     /// The position before the first of `latest`.
     start: Id,
-    /// Whether the audience has had no streams since it was last pruned, including at that time.
+    /// Whether this tenant has had no event streams at the last pruning, nor at any time since.
     is_unused: bool,
 }
 
@@ -185,7 +185,7 @@ impl Audience {
         }
     }
 
-    /// Forgets streams that have ended. Returns whether this audience is still needed.
+    /// Forgets streams that have ended. Returns whether this tenant's buffer of events is still needed.
     fn prune(&mut self) -> bool {
         self.subscribers.retain(|_, subscribers| {
             subscribers.retain(|subscriber| !subscriber.notices.is_closed());
@@ -221,9 +221,9 @@ pub(super) struct State {
     audiences: HashMap<TenantId, Audience>,
     /// Counts the streams of each holder: every further reference to the `Arc` is one stream.
     holders: HashMap<Topic, Arc<()>>,
-    /// The task that follows the store, while there are audiences.
+    /// The task that follows the store's change feed. It runs only while events are buffered for some tenant or for the operators.
     follower: Tasks,
-    /// The timer for pruning. It runs only while there are audiences.
+    /// The timer for forgetting ended streams. It runs only while events are buffered for some tenant or for the operators.
     prune_timer: Option<Timer>,
 }
 

@@ -57,8 +57,8 @@ impl EventSource {
         }
     }
 
-    /// The caller as the owner of the account, for an event about its own collections. An administrator's session has scopes for no
-    /// other calendars.
+    /// For an event about the caller's own calendars or address books, the caller with the rights of their owner. An administrator's
+    /// session has no scopes for anybody else's calendars.
     fn as_owner(&self, notice: &Notice) -> Option<Caller> {
         let Notice::Event(event) = notice else { return None };
         let (EventType::CollectionChanged, EventData::Mailbox(account, _)) = (event.kind, &event.data) else {

@@ -38,7 +38,7 @@ struct StateStream {
     _open: OpenStream,
 }
 
-/// Counts as a stream of its user.
+/// A guard that counts an open push stream against its user's limit, and in the metrics.
 pub(super) type OpenStream = (OwnedSemaphorePermit, GaugeShare);
 
 pub(super) fn open_stream(call: &JmapCall) -> Result<OpenStream> {

@@ -22,7 +22,8 @@ use crate::{
 pub(super) struct RestrictedWatches(HashMap<String, StateWatch>);
 
 impl RestrictedWatches {
-    /// Notes the present states for new subscriptions, so that a change of hidden mail does not cause their first push.
+    /// Records the present states for new subscriptions of restricted credentials, so that a change of mail that is hidden from them does
+    /// not cause their first push.
     pub(super) async fn begin_new(&mut self, owner: &JmapCall) -> Result<()> {
         owner.client.directory.catch_up().await?;
 

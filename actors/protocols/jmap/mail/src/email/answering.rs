@@ -66,7 +66,8 @@ impl AnsweredCopy {
             .directory()
             .answer_sender_of(&store.snapshot(), call.user, owner, &self.header)?;
 
-        // A mail program has written the real address into its draft of a reply to masked mail.
+        // A mail client may have written the account's real address into its draft of a reply to mail for a masked address (an alias that
+        // hides its owner). Use the masked address instead.
         if self.is_draft
             && !message::mask::has_form(&sender)
             && let Some(mask) = mask_of_draft(store, call.tenant, owner, &self.header)?

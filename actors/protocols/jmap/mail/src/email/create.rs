@@ -43,7 +43,7 @@ const MAX_UNCOMMITTED: u64 = 8 << 20;
 pub(super) enum EmailOrigin {
     Draft,
     Import,
-    /// Emails to copy from the account of this call.
+    /// The Emails are copied from another account, for which this is the call context.
     Copy(Box<JmapCall>),
 }
 
@@ -180,7 +180,7 @@ async fn write_once(
     Ok(email)
 }
 
-/// The properties in a memo, unless their Email was destroyed without being sent.
+/// The properties of the Email that an earlier attempt of this request has created, unless that Email was destroyed without being sent.
 async fn created_before(call: &JmapCall, memo: &Memo) -> Result<Option<Value>> {
     let Some(created) = memo.content::<Value>() else {
         return Ok(None);
@@ -226,7 +226,7 @@ async fn write(call: &JmapCall, origin: &EmailOrigin, object: JsonObject) -> Res
     }
     let mut message = upload.finish(plan.filing.flags, plan.received);
     let (&first, others) = plan.mailboxes.split_first().ok_or(JmapError::new("serverFail"))?;
-    // The search for the thread covers mailboxes that others may not read.
+    // Join the message to a thread only if the client may read the whole account, because the search for the thread covers all mailboxes.
     if crate::reads_whole_account(call) {
         mailbox::thread::join(call.admin(), first, &mut message).await;
     }

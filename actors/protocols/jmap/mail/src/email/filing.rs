@@ -45,7 +45,8 @@ impl EmailFiling {
         Ok(Self { mailboxes, flags })
     }
 
-    /// Refuses a restricted credential that adds or removes the keyword of an assistant's draft. `before` are the flags so far.
+    /// Refuses a restricted credential that adds or removes the keyword `$assistant`, which marks the draft of an AI assistant. `before`
+    /// are the flags so far.
     pub(super) fn check_assistant_keyword(&self, call: &JmapCall, before: &Flags) -> jmap::Result<()> {
         if !call.access().is_unrestricted()
             && has_assistant_keyword(&self.flags) != has_assistant_keyword(before)

@@ -54,7 +54,7 @@ pub(crate) async fn get(call: JmapCall, mut args: MethodArguments) -> Result<Val
     let account = account(&call)?;
     let request = request(&call, &mut args, &get.properties)?;
     if get.wants(ANSWER_FROM) {
-        // The answer depends on the account's masks and on messages in all its folders.
+        // Refuse restricted credentials: `answerFrom` depends on the account's masked addresses, and on messages in all its folders.
         call.access().require_unrestricted("reading answerFrom")?;
     }
     let read = move |account: &EmailAccount, emails: &Emails| {
@@ -221,7 +221,7 @@ fn show(
     if get.wants(ANSWER_FROM) {
         let store = &account.node.store;
         let sender = AnsweredCopy::of(store, &email)?.sender(call, store)?;
-        // The domain of a mask may have been deleted.
+        // Test the form of the address instead of looking it up, because the domain of a masked address may have been deleted.
         let directory = call.directory();
         let is_mask = message::mask::has_form(&sender) && !directory.may_send_as(call.user, &sender);
         let sender = json!({"email": sender.shown().to_string(), "isMask": is_mask});

@@ -160,12 +160,12 @@ impl MailboxList {
         found.map(|it| it.id)
     }
 
-    /// Caches the list, for the changes since a state that a client is given.
+    /// Caches this list of mailboxes, so that `Mailbox/changes` can later compare with the state that a client is given now.
     pub(super) fn remember(&self, account: &EmailAccount) {
         self.earlier(account, &self.hash);
     }
 
-    /// The list that had this hash, if that is known.
+    /// The cached list of mailboxes that had this hash, if it is still in the cache.
     pub(super) fn earlier(&self, account: &EmailAccount, hash: &str) -> Option<Self> {
         let (cache, name) = (account.cache(), account.cache_name(&["mailboxes", hash]));
         let entry = cache.entry::<OnceLock<Self>>(name);

@@ -39,7 +39,7 @@ fn grantee(call: &JmapCall, name: &str) -> Option<AccountId> {
     found.filter(|id| directory.tenant(*id) == Some(call.tenant) && *id != call.account)
 }
 
-/// A path of a patch, with the id in place of an address in `shareWith`.
+/// Rewrites a patch path below `shareWith` that names an account by its address, so that it has the account's id instead.
 pub(super) fn with_id(call: &JmapCall, pointer: String) -> String {
     let Some(rest) = pointer.strip_prefix("shareWith/") else {
         return pointer;

@@ -56,7 +56,7 @@ impl MailboxTree {
         call.read(read).await
     }
 
-    /// The state for a client, which can then ask for the changes since.
+    /// The current Mailbox state string. The list of mailboxes is cached under it, so that the client can later ask for the changes.
     pub(super) async fn state(&mut self) -> Result<String> {
         if self.has_old_hash {
             *self = Self::read(&self.call).await?;

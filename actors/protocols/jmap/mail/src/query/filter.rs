@@ -50,7 +50,7 @@ enum EmailTest {
     HasAttachment,
 }
 
-/// A keyword that all emails of a thread must have, or one of them.
+/// A keyword that a thread must have: on all its emails if `of_all` is set, and otherwise on at least one.
 pub(super) struct ThreadKeyword {
     pub(super) keyword: Flags,
     pub(super) of_all: bool,

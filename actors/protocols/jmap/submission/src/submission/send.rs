@@ -40,7 +40,7 @@ use crate::{
     team_copy,
 };
 
-/// The name of the client in the Received field, the trail and the log.
+/// The name of the client in the Received field, the message's history and the log.
 const CLIENT: &str = "jmap";
 /// The most recipients in all held messages of an account. The command that deletes an account must be able to cancel them all.
 const MAX_HELD_RECIPIENTS: usize = 1000;
@@ -223,7 +223,7 @@ pub(super) async fn submit_once(
     }
 }
 
-/// The submission in a memo as it is now, unless it was canceled.
+/// The submission that an earlier attempt of this request has created, in its present state; `None` if there is none or it was canceled.
 async fn sent_before(call: &JmapCall, memo: Option<&Memo>) -> Result<Option<SubmittedMail>> {
     let Some(mut first) = memo.and_then(Memo::content::<SubmittedMail>) else {
         return Ok(None);
@@ -337,7 +337,7 @@ async fn submit(
         };
         spooled.due = if is_held { ON_RELEASE } else { spooled.due };
         let _ = recorded.send(submission.clone());
-        // A draft that is moved needs no memo, because it cannot be sent twice.
+        // If the submission moves its draft, no record for recognising a retry (memo) is needed, because it cannot be sent twice.
         let memo = memo.filter(|_| !moves_draft).and_then(|memo| {
             let save = memo.save(&submission, REPEAT_WINDOW);
             save.inspect_err(

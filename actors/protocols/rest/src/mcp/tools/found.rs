@@ -49,7 +49,7 @@ impl Found {
         found.ok_or_else(|| Problem::not_found("there is no such message").in_field("id"))
     }
 
-    /// The id in the record of reads.
+    /// The message's id in the form in which the log of an assistant's reads stores it.
     pub(super) fn message_id(&self) -> Result<MessageId, Problem> {
         let parsed = self.email.strip_prefix('M').and_then(|id| id.parse().ok());
         parsed.ok_or_else(|| Problem::failed("a message has a malformed id"))
