@@ -128,7 +128,7 @@ impl EncryptionReport {
 /// How far this node has encrypted the data from before encryption was turned on. Blocks.
 fn old_data(store: &Store, data: &Path) -> Result<&'static str, Problem> {
     let view = store.snapshot();
-    // A member writes this file when its log and its own key are encrypted.
+    // A cluster member writes the file `encrypted` once its Raft log and its own private key are encrypted.
     let has_clear_log =
         store.is_replica() && !store.is_remote() && !data.join(CLUSTER_DIR).join("encrypted").exists();
     Ok(if !view.is_sealed()? {

@@ -308,7 +308,8 @@ impl Job<'_> {
             "{result}: {}",
             why.map_or(NO_TENANT_KEY.to_owned(), |why| why.to_string())
         );
-        // Findings fail the command too, and are shown.
+        // Messages that cannot be decrypted fail the job. If there are findings, return `Ok` instead: they make the command fail anyway,
+        // and are shown with the result.
         match findings {
             0 => Err(JobError::Failed(result)),
             _ => Ok(result),
@@ -396,7 +397,7 @@ impl Job<'_> {
         // Counting the segments would take a second pass over the store, so the last backup gives an estimate.
         let earlier = backup::list(dir).ok();
         let estimate = earlier.and_then(|(backups, _)| Some(backups.last()?.parts.len() as u64));
-        // If the order cannot be read, the backup fails with that error.
+        // If the file with the order of the backups cannot be read, the error is ignored here: the backup itself then fails with it.
         let damaged_order = BackupOrder::read(dir, now.shown)
             .ok()
             .and_then(|order| order.damaged_file());

@@ -139,7 +139,8 @@ impl Version {
             return false;
         }
 
-        // The only file of an outline is the note that stands for the others.
+        // An outline is a draft whose attachments are stored elsewhere. Its only file is a placeholder for them, which a later version
+        // need not have.
         self.id > earlier.id && (earlier.is_outline || self.has_files_of(earlier))
     }
 

@@ -122,7 +122,8 @@ enum Expired {
     Deleted,
     /// What the spam filter has learned for deleted accounts.
     Training,
-    /// Deleted messages that nobody can bring back: their account is gone or has too many, or the server keeps none.
+    /// Deleted messages that can no longer be undeleted: their account is gone or has too much deleted mail, or the server keeps no
+    /// deleted mail.
     Unwanted,
     /// The deleted messages of one account that exceed the limit for its deleted mail.
     Excess(AccountId),
@@ -142,7 +143,8 @@ enum Expired {
     DeviceIds,
     Bans,
     Audit,
-    /// Audit entries whose receipts lie after this time, the latest that may have been true when the round began.
+    /// Audit entries whose ids carry a time after this one, and so were made while the clock was ahead. This time is the latest that may
+    /// have been true when the round began.
     MisdatedAudit(Timestamp),
 }
 
@@ -312,13 +314,14 @@ impl Round {
         Ok(())
     }
 
-    /// Plans to remove old audit entries whose receipts have the time of a clock that was ahead.
+    /// Plans to remove old audit entries whose ids (receipts) have the time of a clock that was ahead.
     fn plan_misdated_audit(&mut self, latest: Timestamp) {
         let search = Search::new(SYSTEM_TENANT, Expired::MisdatedAudit(latest));
         self.searches.push_back(search);
     }
 
-    /// Plans to hide the ids of devices, unless an older node would then lose its devices. Blocks.
+    /// Plans to rename the records of ActiveSync devices, so that their keys no longer reveal the device ids. This waits until all nodes
+    /// can find the renamed records. Blocks.
     fn plan_renaming(&mut self, node: &Node, snapshot: &View) -> Result<(), StoreError> {
         if node.has_format_level(HIDDEN_NAMES_FORMAT_LEVEL)? {
             for (tenant, _) in directory::tenants(snapshot)? {
@@ -477,7 +480,8 @@ fn step(snapshot: &View, config: &Config, search: &Search, now: Timestamp) -> Re
         }
         Expired::MisdatedAudit(latest) => {
             let receipts = audit::misdated_before(snapshot, now - store.audit_retention, latest, STEP)?;
-            // The command removes only entries whose receipts begin with a time before the one that it is given.
+            // The command removes only audit entries whose ids carry a time before its cut-off, so set the cut-off just after the last
+            // entry.
             let last = receipts.last().map_or(now, |receipt| receipt.id().timestamp());
             (last + Duration::from_millis(1), SweepRows::Audit(receipts))
         }
@@ -516,7 +520,8 @@ fn in_mailboxes(
                 && holds.on(&[account]).is_none()
                 && let Some(expunge) = retention::expired_messages(snapshot, mailbox, kept, now)?
             {
-                // Without the mark `keeps_expunged`, the cluster may have older nodes, which do not know `ExpungeForGood`.
+                // Unless the store has the flag record `keeps_expunged`, the cluster may have older nodes, which do not know
+                // `ExpungeForGood`.
                 let command = if snapshot.has(&keeps_expunged())? {
                     Command::ExpungeForGood(ExpungeForGood(expunge))
                 } else {

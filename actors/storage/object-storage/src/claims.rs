@@ -27,16 +27,17 @@ use crate::{
     objects::{MARKER, S3Bucket, check_marker},
 };
 
-/// The names of all claims begin with this.
+/// The names of all claims begin with this prefix. A claim is an empty object that shows that a store has used this part of the bucket.
 pub(crate) const CLAIM_PREFIX: &str = "angarium-store-";
 
-/// The name of a claim that stands for an earlier user of the prefix, which may have left no claim of its own.
+/// The name of a claim (an empty object that shows that a store has used the prefix) that stands for an earlier user of the prefix, which
+/// may have left no claim of its own.
 const EARLIER_CLAIM: &str = "angarium-store-earlier";
 
 /// What a store knows of its use of the bucket.
 #[derive(Clone)]
 pub(crate) struct Claim {
-    /// The name of this store's claim; `None` until the store is set up.
+    /// The name of this store's claim (the empty object that shows that the store uses the bucket); `None` until the store is set up.
     pub(crate) name: Option<String>,
     /// Whether the store has no object in the bucket.
     pub(crate) is_new: bool,
@@ -61,13 +62,15 @@ impl Claim {
         })
     }
 
-    /// Makes sure that the bucket has the marker and this claim.
+    /// Makes sure that the bucket has two empty objects: the marker, which shows that the URL is right, and the claim, which names this
+    /// store.
     pub(crate) async fn write(self, client: Arc<S3Client>) -> Result<(), BucketError> {
         if !self.is_new {
             check_marker(Arc::clone(&client), false).await?;
         }
 
-        // The claim is written before the marker and read after it, so the marker of another node never looks like a stranger's.
+        // This store's claim object is written before the marker object, and read after it. So a marker that another node of this store
+        // has just written is never taken for that of another store.
         let was_used = self.is_new && client.get(MARKER, 0).await?.is_some();
         if let Some(name) = &self.name
             && client.get(name, 0).await?.is_none()
@@ -85,7 +88,7 @@ impl Claim {
     }
 }
 
-/// Leaves a claim for another user of the prefix, such as the one before a restore.
+/// Writes an empty object (a claim) that shows that another store has used the prefix, such as this store before a restore.
 pub(crate) async fn note_earlier_store(client: Arc<S3Client>) -> Result<(), BucketError> {
     if client.get(MARKER, 0).await?.is_some() {
         client.put(EARLIER_CLAIM, Bytes::new(), now()).await?;
@@ -93,7 +96,8 @@ pub(crate) async fn note_earlier_store(client: Arc<S3Client>) -> Result<(), Buck
     Ok(())
 }
 
-/// Gives a restored store another claim than that of its original, which may still run.
+/// Gives a restored store a new claim (the empty object that identifies it in the bucket), because its original may still run with the
+/// old one.
 ///
 /// # Errors
 /// When the store cannot be written.

@@ -83,7 +83,8 @@ async fn upload_and_cache(
     id: CommandId,
     objects: Vec<LoadedObject>,
 ) -> Result<(), BucketError> {
-    // The marker comes before the first record, because a store with records of objects writes no marker.
+    // Write the bucket's marker object before the store records its first object, because a store that has such records no longer writes
+    // the marker.
     let bucket = S3Bucket::of(&store)?;
     if !bucket.is_claimed.load(Relaxed) {
         let reader = store.clone();
@@ -92,7 +93,7 @@ async fn upload_and_cache(
         bucket.is_claimed.store(true, Relaxed);
     }
 
-    // The records come before the objects, so that the offloader deletes whatever a kill leaves in the bucket.
+    // Record the objects in the store before uploading them, so that the offloader deletes whatever a kill leaves in the bucket.
     let mut begins = Vec::new();
     let mut uploads = Vec::new();
     for object in &objects {
@@ -106,7 +107,7 @@ async fn upload_and_cache(
     blocking(move || cache(&store, &objects)).await
 }
 
-/// Keeps the objects for the delivery, which follows at once. Blocks.
+/// Puts the uploaded objects into the local cache, because the delivery that follows at once reads them. Blocks.
 fn cache(store: &Store, objects: &[LoadedObject]) -> Result<(), BucketError> {
     let bucket = S3Bucket::of(store)?;
     for object in objects {

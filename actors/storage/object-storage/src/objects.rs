@@ -60,7 +60,8 @@ pub struct S3Bucket {
     pub(crate) client: Arc<S3Client>,
     pub(crate) cache: ChunkCache,
     pub(crate) direct: DirectUploads,
-    /// Whether this process has seen the marker and the store's claim in the bucket.
+    /// Whether this process has seen the bucket's two empty objects: the marker, which shows that the URL is right, and the claim, which
+    /// names this store.
     pub(crate) is_claimed: AtomicBool,
     /// How many objects the offloader may upload at once.
     pub(crate) upload_window: AtomicUsize,
@@ -200,7 +201,7 @@ impl S3Bucket {
             // Without this task, the mail in the bucket would stay unreadable.
             let _essential = Essential::new("the task that waits for the bucket to answer again");
 
-            // A bucket may answer for the empty marker, and still be too slow for data.
+            // Pause before probing: a bucket may answer a request for the empty marker object, and still be too slow for data.
             sleep(waited / 10).await;
             while check_marker(Arc::clone(&client), false).await.is_err() {
                 sleep(PROBE_INTERVAL).await;

@@ -63,7 +63,7 @@ impl Actor for Offloader {
         match msg {
             Msg::Step => state.start_step(ctx),
             Msg::Ended(search, result) => {
-                // After a failure, what is left is tried again as soon as the search has ended.
+                // After a failed step, drop a finished search for old data, so that a new search tries the remaining data again at once.
                 state.search = search.filter(|search| result.is_ok() || !search.is_done());
                 let pause = state.pause(&result, ctx.settings().of());
                 state.timer = ctx.after(pause, Msg::Step);

@@ -114,15 +114,16 @@ impl Orphans {
         self.objects.iter().map(|(_, bytes)| bytes).sum()
     }
 
-    /// Whether a copy of this store, which has the same claim, has uploaded something. `started` is the start of this server: it
-    /// records each of its own uploads, and its store cannot be restored while it runs.
+    /// Whether a copy of this store, which identifies itself in the bucket by the same claim object, has uploaded one of the orphans.
+    /// `started` is the start of this server: it records each of its own uploads, and its store cannot be restored while it runs.
     fn has_upload_since(&self, started: Timestamp) -> bool {
         self.objects
             .iter()
             .any(|(name, _)| name.upload.timestamp() > started)
     }
 
-    /// Records the objects as unused, and removes the claims of other stores.
+    /// Records the orphans as unused, so that the offloader deletes them, and removes the claim objects by which other stores have marked
+    /// the bucket.
     pub(crate) async fn give_up(self, node: &Node) -> Result<(), Problem> {
         // A batch has one tenant, and so stays in one shard.
         for of_tenant in self.objects.chunk_by(have_same_tenant) {
@@ -222,7 +223,8 @@ impl Operation for BucketClean {
 
         if !self.including_other_stores {
             if orphans.has_upload_since(context.started) {
-                // Leave a claim for the store's copy, so that the refusal outlasts a restart.
+                // Write a claim object for the copy of this store that has uploaded here, so that `bucket clean` still refuses after a
+                // restart.
                 if !call.is_dry_run {
                     S3Bucket::of(&context.store)?.run(note_earlier_store).await?;
                 }

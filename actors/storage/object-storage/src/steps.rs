@@ -96,7 +96,7 @@ async fn resume_direct_uploads(bucket: &S3Bucket) -> Result<(), BucketError> {
     Ok(())
 }
 
-/// Trims the cache, sets the gauges, and reads the store's claim. Blocks.
+/// Trims the cache, sets the gauges, and reads the store's claim (the name of the object that identifies it in the bucket). Blocks.
 fn measure(store: &Store) -> Result<Claim, Problem> {
     let cache = &S3Bucket::of(store)?.cache;
     cache.trim(store.space(0) == Space::Enough);
@@ -119,7 +119,8 @@ async fn check_bucket(bucket: &S3Bucket, claim: &Claim) -> Result<(), BucketErro
     }
     bucket.run(|client| objects::check_marker(client, false)).await?;
 
-    // A full bucket refuses the claim, but still takes deletions. The next upload tries again, and reports the failure.
+    // A full bucket refuses the upload of the store's claim object, but still takes deletions. The next upload tries again, and reports
+    // the failure.
     if !bucket.is_claimed.load(Relaxed) {
         let written = bucket.run(|client| claim.clone().write(client)).await;
         bucket.is_claimed.store(written.is_ok(), Relaxed);
@@ -155,7 +156,7 @@ pub(crate) async fn delete_unused(node: &Node, now: Timestamp, delay: Duration) 
     Ok(count)
 }
 
-/// Moves the next data of this node's share that was stored before a time; returns its bytes.
+/// Moves the next data in this node's partitions that was stored before a time; returns its bytes.
 async fn move_old(
     node: &Node,
     before: Timestamp,
@@ -176,8 +177,8 @@ async fn move_old(
     let objects;
     (objects, *search) = read.await?;
 
-    // The marker and the claim are written only for the first upload. Otherwise each node would mark its own URL, even a mistyped
-    // one.
+    // The empty marker and claim objects, which identify the bucket and the store, are written only with the first upload. Otherwise each
+    // node would mark its own URL, even a mistyped one.
     if !objects.is_empty() && !bucket.is_claimed.load(Relaxed) {
         bucket.run(|client| claim.write(client)).await?;
         bucket.is_claimed.store(true, Relaxed);

@@ -53,7 +53,7 @@ pub(crate) async fn read_or_create(
 }
 
 async fn create(node: &Node, config: &Config) -> Result<(), Problem> {
-    // Another node may have been the owner since the last look.
+    // Another node may have owned the main shard since the last check, and created the certificate authority.
     if read(node).await?.is_some() {
         return Ok(());
     }

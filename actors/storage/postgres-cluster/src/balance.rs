@@ -7,7 +7,7 @@ use message::id::NodeId;
 /// How long a node waits before it claims a free shard, for each node that is a better candidate.
 const TURN: Duration = Duration::from_millis(300);
 
-/// The most turns that a node waits, because the better candidates may all be dead.
+/// The most delays of [`TURN`] that a node waits for better candidates, because they may all be dead.
 const MAX_TURNS: u32 = 2;
 
 /// A node that is fit to own the shard in question.
@@ -28,7 +28,8 @@ pub(crate) fn claim_delay(own: NodeId, candidates: &[Candidate]) -> Duration {
     TURN * turns
 }
 
-/// Whether this node should give up a shard. Only one of its shards `is_spare`, and never the main one, whose owner is the leader.
+/// Whether this node should give up a shard: because it is not fit to own it, or to even out the number of shards per node. `is_spare`
+/// allows the latter. It is true for only one of the node's shards, and never for the main shard, whose owner is the leader.
 pub(crate) fn should_release(own: NodeId, candidates: &[Candidate], is_spare: bool) -> bool {
     match candidates.iter().find(|it| it.number == own) {
         Some(this) => is_spare && candidates.iter().any(|other| other.owned + 1 < this.owned),

@@ -85,7 +85,7 @@ fn of_shard(node: &SharedNode, shard: usize) -> Option<ClusterConcern> {
     } else if let Some(reason) = &status.refusal
         && !node.reaches_owner(shard)
     {
-        // The refusal is reported here, because without a leader nobody sends the alert `store`.
+        // Report here that the database refuses changes, because without a leader no node sends the alert `store`.
         (
             format!("The database of the shard {name} refuses changes"),
             format!("Reason: {reason}"),

@@ -60,7 +60,7 @@ pub struct SharedNode(pub(crate) Arc<NodeParts>);
 
 /// What a [`SharedNode`] consists of.
 pub struct NodeParts {
-    /// The shared parts of the process. The field `cluster` is not set, because that would be a reference cycle.
+    /// The store, clock and other services of the process. The field `cluster` is not set, because that would be a reference cycle.
     pub(crate) node: Node,
     pub(crate) shards: Shards,
     pub(crate) peers: PeerNetwork,
@@ -97,7 +97,7 @@ impl Deref for SharedNode {
 }
 
 impl SharedNode {
-    /// The shared parts of the process, with this cluster and with ids that have the number of this node.
+    /// The store, clock and other services of the process, with this cluster attached and with ids that carry this node's number.
     #[must_use]
     pub fn node(&self) -> Node {
         let mut node = self.node.clone();
@@ -224,7 +224,7 @@ impl SharedNode {
             silent_for: Duration::ZERO,
         };
 
-        // Report outside the pool for reads, where sessions could cause a delay.
+        // Do not use the thread pool for store reads: client sessions could delay the report there.
         let store = self.node.store.clone();
         let rows = blocking(move || Ok::<_, Problem>(main_database(&store)?.report(&own)?)).await?;
         if rows

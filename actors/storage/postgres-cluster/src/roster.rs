@@ -20,7 +20,7 @@ pub(crate) struct Report {
     /// The newest format of records and commands that the node knows. Versions before level 10 leave it out.
     pub(crate) format_level: u32,
     pub(crate) stage: NodeStage,
-    /// Older ids with the number of this node were made by earlier processes.
+    /// The first id that the node's process has made. Older ids with the node's number were made by earlier processes.
     pub(crate) first_id: Option<Id>,
     /// The names of the shards for which the node is configured.
     pub(crate) shards: Vec<String>,

@@ -42,7 +42,7 @@ pub(crate) struct SoleOwner {
     process: i64,
     /// Locked during each commit and claim.
     state: Mutex<State>,
-    /// The writer in `state`, whose cache must be readable during a commit.
+    /// A second reference to the writer in `state`, so that the writer's cache can be read while a commit has `state` locked.
     current: Mutex<Weak<EpochWriter>>,
     pub(crate) status: Arc<Status>,
     pub(crate) store: OnceLock<StoreLink>,
@@ -51,7 +51,7 @@ pub(crate) struct SoleOwner {
 enum State {
     Writing(Arc<EpochWriter>),
     Disconnected,
-    /// The writer has ended during a commit.
+    /// The writer's connection has ended during a commit, so it is not known yet whether that commit was made.
     InDoubt,
     /// This process must never write again.
     Ended(String),
@@ -125,7 +125,8 @@ impl SoleOwner {
         }
     }
 
-    /// Finds out whether the last commit was made. Without a store nobody could stop the wait, so there is one attempt.
+    /// Reconnects after a lost reply, and finds out whether the last commit was made. If no store is attached yet, only one attempt is
+    /// made, because nobody could stop the wait.
     fn settle(&self, state: &mut State, reason: String) -> Result<(), StoreError> {
         let before = self.status.commits.load(SeqCst);
         *state = State::InDoubt;
@@ -228,7 +229,7 @@ impl SoleOwner {
         let had_outage = self.status.outage.lock().take().is_some();
         if let Some(store) = self.store.get() {
             if had_outage {
-                // This tells subscribers to repeat the reads that have failed.
+                // Resuming the store tells its subscribers to repeat the reads that failed during the outage.
                 store.resume();
             }
             store.pause();

@@ -87,7 +87,7 @@ impl StoreCheck {
         let cluster: String = row.try_get("cluster")?;
         let is_main = self.is_main(shard);
 
-        // A store of one node, and a new shard, get their names at the start.
+        // The database of a single-node store, and that of a new shard, have no shard name yet: they get it when the server starts.
         let is_new = !is_known && row.try_get::<_, i64>("commits")? == 0;
         let has_name = row.try_get::<_, Option<&str>>("name")?.is_some();
         if has_name || !(is_main || is_new) {

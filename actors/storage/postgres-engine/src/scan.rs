@@ -73,7 +73,8 @@ impl Span {
 }
 
 impl Page {
-    /// Reuses this first page of the span `read` as the first page of the span `wanted`, if it covers that.
+    /// This page is the first page of the key range `read`. Returns its rows as the first page of the range `wanted`, if the page covers
+    /// the start of that range.
     pub(crate) fn reuse(&self, read: &Span, wanted: &Span) -> Option<Self> {
         if wanted.space != read.space || wanted.start < read.start || wanted.end > read.end {
             return None;

@@ -261,7 +261,8 @@ impl ShardDatabase for SharedDatabase {
         self.status
             .commits
             .fetch_max(progress.commits.cast_signed(), SeqCst);
-        // An epoch without a commit is not confirmed, and a failover may take it back.
+        // Take over the database's epoch (the number of its current writer) only after a new commit: until then the epoch is not
+        // confirmed, and a failover may undo it.
         if progress.commits > after.unwrap_or(0) {
             self.status.epoch.store(progress.epoch.cast_signed(), SeqCst);
         }
@@ -279,7 +280,8 @@ impl ShardDatabase for SharedDatabase {
                 .execute("UPDATE shard SET epoch = epoch WHERE false")
                 .await?;
             lock_writer(connection).await?;
-            // The claim is refused if commits are missing, because new commits would hide a loss from the followers.
+            // Claiming the shard fails if its database lacks commits that this node has seen, because new commits would hide a loss from
+            // the followers.
             let sql = "UPDATE shard SET epoch = epoch + 1, owner = $1
                 WHERE cluster = $2 AND name = $3 AND commits >= $4 AND loss IS NULL RETURNING epoch, commits";
             Ok(connection

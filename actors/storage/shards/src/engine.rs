@@ -93,7 +93,8 @@ impl ShardSet {
         let placement = self.placement.load();
         let shard = placement.guess(tenant, |name| self.index_of(name).ok());
 
-        // A target that is down may have completed the move, and may have newer records than the source.
+        // If the tenant was sent to another shard that is down, name that shard: it may have completed the move, and may have newer
+        // records than the source.
         if let Some(Stage::Sent(target)) = placement.residence(shard, tenant).map(|it| &it.stage)
             && let Ok(target) = self.index_of(target)
             && self.check_available(target).is_err()
@@ -162,7 +163,8 @@ impl Engine for ShardedEngine {
                 cached.map_or_else(|| shard.database.get(key), Ok)
             }
             KeyHome::Tenant(_) => {
-                // A store reads the sequence when it starts, which must work while a shard is down.
+                // A store reads its sequence number (the count of committed commands) when it starts, which must work while a shard is
+                // down.
                 let mut snapshot = self.snapshot();
                 snapshot.skip_unavailable();
                 snapshot.get(key)
@@ -183,7 +185,8 @@ impl Engine for ShardedEngine {
                 ));
             };
 
-            // After an interrupted move, one shard is read and the other is about to be.
+            // After an interrupted move of the tenant, write to both shards: the source is still read, and the target is about to take
+            // over.
             let shard = self.0.guess(tenant);
             if let Some(Stage::Sent(target)) = placement.residence(shard, tenant).map(|it| &it.stage) {
                 by_shard

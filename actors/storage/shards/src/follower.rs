@@ -40,7 +40,7 @@ pub(crate) struct Shard {
     pub(crate) database: Box<dyn ShardDatabase>,
     pub(crate) position: watch::Sender<Position>,
     pub(crate) health: Mutex<Health>,
-    /// False until the position and the layout have been read and checked.
+    /// False until the shard's log position and its records of tenant moves (its layout) have been read and checked.
     pub(crate) is_open: AtomicBool,
     /// Whether the shard was restored to a time before a move that another shard records.
     pub(crate) is_outdated: AtomicBool,
@@ -65,7 +65,7 @@ pub(crate) struct Position {
     pub(crate) epoch: u64,
     pub(crate) owner: Option<NodeId>,
     pub(crate) sequence: u64,
-    /// The last batch of this process that was answered, by its number.
+    /// The number of this process's last batch of requests that was answered, and the encoded responses.
     pub(crate) answers: Option<(u64, Bytes)>,
     /// How often entries were skipped, because the log no longer had them.
     pub(crate) gaps: u64,
@@ -124,7 +124,8 @@ impl Shard {
         StoreError::Poisoned(loss)
     }
 
-    /// Lets a later start notice if the shard has lost the commands that this node has seen. Blocks.
+    /// Saves the shard's count of committed commands in the data directory, so that a later start notices if the shard has lost commands.
+    /// Blocks.
     pub(crate) fn save_mark(&self) {
         let sequence = self.position.borrow().sequence;
         self.mark.lock().advance(sequence);
@@ -176,7 +177,8 @@ impl Shards {
             return;
         }
 
-        // Until the read fails, the clients of a frozen shard would occupy threads that the other tenants need.
+        // Report the outage now, without waiting for the read to fail: until then, the clients of a frozen shard would occupy threads
+        // that the other tenants need.
         if index != MAIN && self.set.check_available(index).is_ok() {
             self.set.shard(index).report_outage(NO_ANSWER);
         }
@@ -220,7 +222,8 @@ impl Shards {
         result
     }
 
-    /// Does all that must be done before an outage ends.
+    /// Opens the shard if needed, reads its log, and loads missing encryption keys. All this must succeed before its outage counts as
+    /// ended.
     fn open_and_read_log(&self, index: usize) -> Result<(), StoreError> {
         let shard = self.set.shard(index);
         if !shard.is_open.load(SeqCst) {
@@ -275,7 +278,7 @@ impl Shards {
         }
     }
 
-    /// Goes on after entries that cannot be read, and has everything read again that depends on them.
+    /// Skips log entries that cannot be read any more, and reloads all state in memory that those entries would have updated.
     fn skip_to(&self, index: usize, progress: &Progress) -> Result<(), StoreError> {
         let shard = self.set.shard(index);
         // No entry can be applied concurrently with this reload, because entries are missing.
@@ -342,7 +345,7 @@ impl Shards {
             position.commits = entry.number;
             position.epoch = entry.epoch;
             position.owner = Some(entry.owner);
-            // The sequence is newer than the entry if it was just read from the database.
+            // Keep the higher count of commands: the count in memory is newer than the entry's if it was just read from the database.
             position.sequence = position.sequence.max(entry.sequence);
             if let Some((origin, responses)) = answers {
                 position.answers = Some((origin.number, responses.clone()));
@@ -365,7 +368,8 @@ impl Shards {
         }
 
         self.set.change_layout(index, |layout| {
-            // The layout in memory is newer than the entry if it was just read again.
+            // Skip the entry's tenant moves if the shard's records of moves in memory (its layout) are newer, because they were just read
+            // again.
             if layout.version < entry.layout_version {
                 layout.version = entry.layout_version;
                 for (tenant, residence) in &entry.residences {

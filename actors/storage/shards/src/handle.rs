@@ -33,7 +33,8 @@ pub const GRACE: Duration = Duration::from_secs(5);
 /// How long [`Shards::catch_up`] waits for a shard other than the main one, whose outage must not stop all tenants.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(2);
 
-/// How long a log entry's flag that a node has event streams is trusted. By then, that node reports it itself.
+/// How long this node believes a log entry which says that another node has event streams. After this time, that node's own report says
+/// so.
 const SUBSCRIBERS_TIME: Duration = Duration::from_secs(5);
 
 /// The shards of a store, as one node uses them. Copies share everything.
@@ -56,7 +57,7 @@ pub struct ShardParts {
     pub(crate) transaction_turns: TransactionTurns,
     /// For each shard, the channel to its owner, if the owner is on this node.
     pub(crate) inboxes: Vec<Mutex<Option<Inbox>>>,
-    /// The commands of all shards together, as the data directory knew them at the start.
+    /// The total count of committed commands in all shards, as saved in the data directory when this node started.
     pub(crate) sequence_at_start: Mutex<u64>,
     subscribers_heard: Mutex<Option<Instant>>,
     /// The background tasks; `None` after the shutdown.
@@ -167,7 +168,8 @@ impl Shards {
         }
         self.lanes.close();
 
-        // The follower saves the mark only now and then, and a restore often follows a stop.
+        // Save the shards' counts of committed commands now: the follower saves them only now and then, and they are needed to detect a
+        // restore, which often follows a stop.
         self.save_marks().await;
     }
 

@@ -16,14 +16,14 @@ pub(crate) struct Entry {
     pub(crate) owner: NodeId,
     /// The number of commands that the shard has committed so far.
     pub(crate) sequence: u64,
-    /// For each batch, an encoded list with the responses to its first requests.
+    /// For each batch in the commit, the encoded responses to the requests that were evaluated, which are the first ones of the batch.
     pub(crate) answers: Vec<(Origin, Bytes)>,
     /// Encoded lists for the change feed.
     pub(crate) changes: Vec<Bytes>,
-    /// The writes that nodes keep in memory.
+    /// The writes to records that every node keeps in memory, such as encryption keys and webhooks.
     pub(crate) announced: Vec<Write>,
     pub(crate) residences: Vec<(TenantId, Residence)>,
-    /// The version of the shard's layout that includes this entry's residences.
+    /// The version that the shard's records of tenant moves (its layout) have after this entry's `residences` are applied.
     pub(crate) layout_version: u64,
 }
 

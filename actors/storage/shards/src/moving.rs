@@ -78,17 +78,18 @@ struct Move<'m> {
     number: u32,
     source: usize,
     target: usize,
-    /// The tenant has no command with an id from before this time.
+    /// No command of the tenant has an id from before this time, so older command outcomes need not be copied.
     since: Timestamp,
     records: u64,
-    /// The last list of changed keys that was copied.
+    /// During a move, the source stores a list of the tenant's changed keys for each commit. This is the key of the last list that was
+    /// copied.
     cursor: Option<Key>,
-    /// The keys of the lists of changed keys that were copied, and that the source still has.
+    /// The store keys of the source's lists of changed keys that have been copied, but not yet deleted there.
     copied: Vec<Key>,
     progress: &'m (dyn Fn(u64) + Sync),
 }
 
-/// Keys that were changed, with their newest values.
+/// One round of copying: the tenant's keys that were written since the previous round, with their newest values.
 struct Round {
     lists: Vec<Key>,
     writes: Vec<Write>,
@@ -237,7 +238,7 @@ impl Shards {
         }
 
         let resumed = Instant::now();
-        // The tenant is at home in the target by now, so a failure only delays the purge.
+        // The tenant already lives in the target shard, so a failure only delays the deletion of its old records in the source.
         drop(
             self.ask(source, Request::Move(tenant, number, MoveStep::Release), 0)
                 .await,
@@ -284,7 +285,8 @@ impl Move<'_> {
         let attempt = rand::random();
         let start = Instant::now();
 
-        // Transactions that have locked keys of the tenant end first.
+        // Retry until the source pauses the tenant's writes. It does so only after the transactions that have locked keys of the tenant
+        // have ended.
         while !matches!(
             self.ask(self.source, MoveStep::Hold(attempt)).await?,
             Response::Done

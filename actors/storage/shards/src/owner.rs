@@ -84,7 +84,7 @@ impl Shards {
         let Some(writer) = claimed? else {
             return Ok(None);
         };
-        // Catch up with the log first: commands depend on keys and marks that earlier entries bring.
+        // Catch up with the log first: commands depend on the encryption keys and flag records that earlier entries announce.
         self.catch_up_with(shard).await?;
 
         let (sender, batches) = mpsc::unbounded_channel();
@@ -108,7 +108,8 @@ impl Shards {
             *slot.lock() = Some(inbox);
         }
 
-        // The first entry tells all nodes that the batches of earlier epochs are decided.
+        // Commit an empty first entry. It tells all nodes that any batch sent to an earlier owner is either in the log by now, or will
+        // never be.
         owner.commit(Vec::new()).await?;
         self.set.shard(shard).health.lock().unowned_since = None;
         Ok(Some(owner))

@@ -14,7 +14,8 @@ use crate::{
 /// What a shard knows of a tenant that has been moved, or is being moved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Residence {
-    /// The number of the last move in which the shard had a part. It grows with each attempt to move the tenant.
+    /// The number of the tenant's last move in which this shard was the source or the target. It grows with each attempt to move the
+    /// tenant.
     pub(crate) number: u32,
     pub(crate) stage: Stage,
 }
@@ -35,22 +36,22 @@ pub(crate) enum Stage {
     Arriving(String),
 }
 
-/// The residences of one shard. Copies are cheap.
+/// One shard's records of all tenants that have been moved, or are being moved, to or from it. Copies are cheap.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Layout {
     /// The layout's version. It grows with each change, so that a snapshot shows with one read whether a copy is current.
     pub(crate) version: u64,
     pub(crate) residences: RedBlackTreeMapSync<TenantId, Residence>,
-    /// The tenants whose stage is neither `Here` nor `Gone`.
+    /// The tenants with an unfinished move: their stage is neither `Here` nor `Gone`.
     pub(crate) unsettled: RedBlackTreeSetSync<TenantId>,
 }
 
-/// The layouts of all shards, as far as a node has followed their logs.
+/// Which shard has which tenant: the records of tenant moves of all shards, as far as this node has followed their logs.
 #[derive(Clone, Debug)]
 pub(crate) struct Placement(pub(crate) Vec<Layout>);
 
 impl Stage {
-    /// The shard that has the tenant, unless the tenant can be read in this shard.
+    /// The name of the other shard that has the tenant; `None` if the tenant can be read in this shard.
     pub(crate) fn elsewhere(&self) -> Option<&str> {
         match self {
             Self::Here | Self::Leaving(_) | Self::Sent(_) => None,

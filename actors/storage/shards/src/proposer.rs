@@ -35,7 +35,7 @@ struct Proposer<'s> {
 }
 
 impl Shards {
-    /// Proposes the requests in the lane of a shard, for ever.
+    /// Sends the requests that are queued for a shard to its owner, for ever.
     pub(crate) async fn propose(self, shard: usize) {
         let mut proposer = Proposer {
             shards: &self,
@@ -80,7 +80,7 @@ impl Proposer<'_> {
             _ => (now.epoch > batch.epoch).then(|| Ok(Vec::new())),
         };
 
-        // The requests behind a batch need not wait for a database that is down.
+        // Fail the requests that are queued behind this batch if the database goes down, so that they need not wait for it.
         let refuse_during_outage = async {
             let deadline = Instant::now() + ANSWER_LIMIT;
             while Instant::now() < deadline {

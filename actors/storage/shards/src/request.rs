@@ -48,7 +48,7 @@ pub(crate) enum Request {
     Resolve(TransactionId),
     /// To the coordinator: deletes the decision, and publishes its changes.
     Forget(TransactionId),
-    /// A step of the move with this number.
+    /// A step in moving a tenant to another shard. The number identifies the move.
     Move(TenantId, u32, MoveStep),
 }
 
@@ -61,12 +61,12 @@ pub(crate) struct PreparedKey {
     pub(crate) value: Option<Bytes>,
 }
 
-/// The steps of a tenant's move, in their order. Each step is refused unless the tenant's residence has the stage for it.
+/// The steps of a tenant's move, in their order. Each step is refused unless the shard's record of the move is at the right stage.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum MoveStep {
-    /// At the source: begins the move to this shard.
+    /// At the source: begins to move the tenant to the named shard.
     Leave(String),
-    /// At the target: makes room for the records from this shard.
+    /// At the target: prepares to receive the tenant's records from the named shard.
     Expect(String),
     /// At the target: writes records.
     Import(Vec<Write>),
@@ -74,7 +74,8 @@ pub(crate) enum MoveStep {
     Copied(Vec<Key>),
     /// At the source: makes writes wait. The number names the attempt.
     Hold(u64),
-    /// At the source: decides the move, if that attempt still holds the writes.
+    /// At the source: commits the move, which cannot be cancelled afterwards, if the attempt with this number still has the tenant's
+    /// writes paused.
     Send(u64),
     /// At the target: takes the tenant.
     Arrive,
@@ -100,7 +101,7 @@ pub(crate) enum Response {
     Busy,
     /// Nothing was done, because another shard has the tenant.
     Elsewhere,
-    /// Nothing was done, because the task needs keys of other shards.
+    /// Nothing was done, because the task needs keys of other shards, and so a two-phase commit.
     Spans,
     /// The step does not fit the stage of the move.
     Outdated,

@@ -1,4 +1,4 @@
-//! Takes the tasks of the store, and has each wait in the lane of its tenant's shard.
+//! Takes the tasks of the store, and puts each into the lane (the queue of requests) of its tenant's shard.
 //!
 //! The tasks of one tenant keep their order, also while it moves: they stay in one lane until its shard turns one away, and are then
 //! parked together for a moment.
@@ -26,7 +26,7 @@ use crate::{
     request::{Request, Response},
 };
 
-/// How long the tasks of a tenant are parked.
+/// How long a tenant's tasks are set aside (parked) after a shard has turned one of them away.
 const PARK_TIME: Duration = Duration::from_millis(10);
 
 /// How long a task for all shards waits for a shard other than the main one. Such a task can be retried, and must not hang because
@@ -59,7 +59,8 @@ fn new_era() -> (Era, oneshot::Receiver<()>) {
 }
 
 impl Shards {
-    /// Routes the store's tasks to their lanes. Runs until the store is closed, and its last tasks are answered.
+    /// Routes each task of the store to the lane (the queue of requests) of its shard. Runs until the store is closed, and its last tasks
+    /// are answered.
     pub(crate) async fn route(self) {
         let (mut era, mut ended) = new_era();
         loop {
@@ -127,7 +128,7 @@ impl Shards {
 
         let mut replies = join_all(self.indexes().map(ask)).await;
         if is_question {
-            // An outcome from any shard is the answer. "No outcome" is the answer only if all shards say so.
+            // If any shard has a stored outcome of the command, that is the answer. "No outcome" is the answer only if all shards say so.
             replies.sort_by_key(|reply| (!matches!(reply, Ok(Some(_))), reply.is_ok()));
         }
         replies.into_iter().next().unwrap_or(Err(ProposeError::Unknown))

@@ -34,7 +34,7 @@ impl TenantRows {
         }
     }
 
-    /// Adds the outcomes of the commands since a time. Outcomes name no tenant, so those of the whole shard are added.
+    /// Also reads the stored outcomes of the commands since a time. Outcomes name no tenant, so those of the whole shard are added.
     pub(crate) fn with_outcomes(mut self, since: Timestamp) -> Self {
         let first = once::result(CommandId::new(Id::compose(since, NodeId::new(0), 0)));
         let all = KeyRange::prefix(Keyspace::Once, SYSTEM_TENANT.get().to_be_bytes());

@@ -281,7 +281,7 @@ struct Trial {
 }
 
 impl Trial {
-    /// Keys that each shard has for itself count as absent here, and are left to the coordinator.
+    /// A key of which every shard has its own copy counts as absent in this trial run, and is left to the coordinator.
     fn cached(&self, key: &Key) -> Option<Option<Bytes>> {
         match KeyHome::of(key) {
             KeyHome::AnyShard => Some(None),

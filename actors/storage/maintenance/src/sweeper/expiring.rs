@@ -214,7 +214,7 @@ fn mask_owners(view: &View, search: &Search, _: Timestamp) -> Result<SweepStep, 
         return Ok((None, position));
     };
 
-    // The deletion is rejected, and the batch with it, if a restored account has got the mask meanwhile.
+    // The deletion is rejected, and the batch with it, if the masked address has meanwhile been given to a restored account.
     let reserve = Save::new(
         &MASK_OWNERS,
         search.tenant,

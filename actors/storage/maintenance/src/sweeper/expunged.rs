@@ -30,7 +30,7 @@ const MESSAGES_KEPT: u64 = 10_000;
 /// A deleted message counts with at least this many bytes, for its records.
 pub(super) const LEAST_SIZE: u64 = 1024;
 
-/// Which of the messages of an account that still exists are forgotten.
+/// Which deleted messages are removed for good, in an account that still exists.
 #[derive(Clone, Copy)]
 pub(super) enum Due {
     None,

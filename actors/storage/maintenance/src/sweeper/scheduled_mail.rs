@@ -35,7 +35,7 @@ pub(super) fn next_page(view: &View, search: &Search, _: Timestamp) -> Result<Sw
                 continue;
             }
 
-            // A copy for the archive is never given up.
+            // Keep the recipients that stand for the archive or a webhook: a copy for the archive is never given up.
             let mut held = spool::recipients(view, tenant, id)?;
             held.retain(|(_, recipient)| {
                 matches!(recipient.state, RecipientState::Held { .. })

@@ -10,8 +10,8 @@ use store::{
 
 use super::{INTERVAL, Search, SweepStep, expiring::is_gone};
 
-/// The number of sweeper rounds in a week. Finding deleted conversations takes reading all messages, so an account has its turn in
-/// one round of each week.
+/// The number of sweeper rounds in a week. Finding deleted conversations takes reading all messages, so each account is examined in only
+/// one round a week.
 pub(super) const ROUNDS: u64 = 7 * 24 * 60 * 60 / INTERVAL.as_secs();
 
 /// Examines the next account that has records in a table. After a command, the next step examines it again.

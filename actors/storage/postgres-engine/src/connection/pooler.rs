@@ -18,7 +18,8 @@ pub(super) async fn require_own_session(
         return Ok(());
     }
 
-    // A pool hands out either the session that was used last, which the other client then gets, or its sessions in turn.
+    // Open a second connection. A pooler hands out either the most recently used session, which this connection then shares, or its
+    // sessions in rotation.
     let other = log_in(url, &connection.host).await?;
     let other_id = process_id(&other).await?;
     for _ in 0..ROUNDS {

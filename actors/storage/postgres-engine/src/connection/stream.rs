@@ -21,7 +21,7 @@ pub(super) struct Stream {
     login: LoginWatcher,
 }
 
-/// Tells tokio-postgres that a stream has its TLS already, if it is to have any.
+/// Tells tokio-postgres not to start TLS on a stream, because TLS has already been set up if it is wanted.
 pub(super) struct AlreadyNegotiated;
 
 #[derive(Default)]

@@ -76,7 +76,8 @@ impl ShardSet {
         Ok(())
     }
 
-    /// Compares the open shards with their marks in the data directory. Returns the mark of all shards together. Blocks.
+    /// Checks that no open shard has lost commands, by comparing its count of commands with the count that this node has saved in its
+    /// data directory. Returns the saved count for all shards together. Blocks.
     pub(crate) fn check_marks(&self, link: &ShardLink) -> Result<u64, StoreError> {
         if self.others.is_empty() {
             return Ok(0);
@@ -111,7 +112,8 @@ impl Shards {
             return Err(shard.mark_lost(loss));
         }
 
-        // The data directory of an earlier version has only the sum. The lock makes one shard the last to open.
+        // An earlier version has saved only the total count of commands in the data directory, which can be checked only when the last
+        // shard opens. The lock makes sure that exactly one shard is the last.
         let expected = self.sequence_at_start.lock();
         let mut others = self.indexes().filter(|other| *other != index);
         let is_last = others.all(|other| self.set.shard(other).is_open.load(SeqCst));

@@ -46,7 +46,7 @@ impl ShardSet {
         let shard = self.shard(index);
         let layout = Layout::read(&*shard.database.snapshot())?;
 
-        // Without a record, a tenant is in the main shard and in no other.
+        // A tenant that has no record of a move is in the main shard, and in no other.
         let unrecorded = Residence {
             number: 0,
             stage: if index == MAIN {
@@ -75,7 +75,8 @@ impl ShardSet {
     }
 }
 
-/// Whether the record of the shard `name` is older than the record of another shard allows.
+/// Whether the shard `name` has lost part of a tenant's move: its record of the move (`own`) is older than the other shard's record
+/// allows.
 fn is_behind(own: &Residence, name: &str, other: &Residence) -> bool {
     let has_tenant = matches!(own.stage, Stage::Here | Stage::Leaving(_));
     let is_handed_over = match &other.stage {

@@ -46,7 +46,7 @@ struct Part {
     snapshot: Box<dyn Snapshot>,
     /// Whether the shard had an outage when the snapshot was taken.
     is_down: bool,
-    /// Whether this shard's layout in the snapshot equals its layout in `placement`.
+    /// Whether this shard's records of tenant moves (its layout) in the snapshot equal those in `placement`.
     is_as_known: OnceCell<bool>,
     /// The tenants of which this shard may have leftover rows that must be ignored, in order.
     strays: OnceCell<Vec<TenantId>>,
@@ -107,7 +107,7 @@ impl ShardedSnapshot {
                 return Ok(shard);
             }
             match self.residence(shard, tenant)?.map(|it| it.stage) {
-                // The target may have completed the move, and may have newer records.
+                // The tenant was sent to a shard that is down. That shard may have completed the move, and may have newer records.
                 Some(Stage::Sent(next)) if self.is_down(self.set.index_of(&next)?) => {
                     return self.set.index_of(&next);
                 }

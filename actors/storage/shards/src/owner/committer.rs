@@ -31,7 +31,8 @@ pub(super) struct Committer {
     last: HashMap<u64, (u64, Verdict)>,
 }
 
-/// What the committer knows without reading. A copy is cheap, and is restored if a commit is refused.
+/// The state that the committer keeps in memory, so that it need not read the database for it. A copy is cheap, and is restored if a
+/// commit is refused.
 #[derive(Clone)]
 pub(super) struct Memory {
     pub(super) sequence: u64,
@@ -39,7 +40,7 @@ pub(super) struct Memory {
     pub(super) locks: Arc<Locks>,
     /// Transactions that must not be decided. The next epoch needs no such list, because it decides no transaction of this epoch.
     pub(super) aborted: Arc<HashSet<TransactionId>>,
-    /// The tenants that are leaving.
+    /// The tenants that are being moved away from this shard.
     pub(super) moves: HashMap<TenantId, MoveWatch>,
 }
 
@@ -55,7 +56,7 @@ impl Committer {
             locks.add(id, lock);
         }
 
-        // The caller has caught up with the log.
+        // The records of tenant moves in memory are current, because the caller has caught up with the shard's log.
         let layout = shards.set.placement.load().0.get(shard).cloned();
         let memory = Memory {
             sequence: read_sequence(snapshot.get(&sequence_key())?)?,

@@ -282,7 +282,8 @@ impl<'c> Group<'c> {
         Ok(())
     }
 
-    /// Records a write for those that need to know of it: all nodes if the key is announced, and the move of its tenant.
+    /// Passes a write on to those who need it: to all nodes through the log entry if they keep this key in memory, and to the list of
+    /// changed keys if its tenant is being moved.
     pub(super) fn note(&mut self, tenant: TenantId, write: &Write) {
         if is_announced(&write.0) {
             self.entry.announced.push(write.clone());

@@ -1,4 +1,4 @@
-//! The part of an owner in the [move](crate::moving) of a tenant.
+//! The steps that a shard's owner takes in the [move](crate::moving) of a tenant to another shard.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,8 @@ const HOLD_LIMIT: Duration = Duration::from_millis(1500);
 /// A move without a step for this long has lost the node that was running it.
 const SILENCE_LIMIT: Duration = Duration::from_secs(20);
 
-/// What an owner knows of a tenant that is leaving. The next owner begins without a hold.
+/// What a shard's owner remembers of a tenant that is being moved away. It is not stored, so under the next owner the tenant's writes are
+/// no longer paused.
 #[derive(Clone, Copy)]
 pub(super) struct MoveWatch {
     heard: Instant,
@@ -89,7 +90,7 @@ impl Group<'_> {
         Ok(Response::Done)
     }
 
-    /// The next stage of a tenant that is leaving, or the response if it stays in this one.
+    /// Applies a move step to a tenant that is leaving this shard. Returns the next stage, or the response if the stage does not change.
     fn leaving(
         &mut self,
         tenant: TenantId,
@@ -110,7 +111,8 @@ impl Group<'_> {
                 return Ok(Err(Response::Done));
             }
             MoveStep::Hold(attempt) => {
-                // An attempt whose time is over does not begin again.
+                // Start the pause of writes only for a new attempt, so that repeating an attempt whose time is over does not extend the
+                // pause.
                 if watch.hold.is_none_or(|(last, _)| last != *attempt) {
                     watch.hold = Some((*attempt, now));
                 }

@@ -7,7 +7,8 @@ use store::{
     record::{self, bucket::BucketUsage},
 };
 
-/// The count that commands are shown. Commands saturate at zero and at the largest number, and this value is far from both.
+/// The dummy count of bucket objects and bytes that commands read, from which their change is derived. Commands saturate at zero and at
+/// the largest number, and this value is far from both.
 const MIDDLE: u64 = 1 << 63;
 
 pub(super) fn shown_to_commands() -> Result<Option<Bytes>, StoreError> {

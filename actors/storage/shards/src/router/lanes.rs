@@ -1,4 +1,5 @@
-//! The requests that wait on this node: a lane for each shard, and the tasks that are parked.
+//! The requests that wait on this node: a lane (queue) for each shard, and the tasks that are parked: set aside for a moment after a
+//! shard has turned them away.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -26,7 +27,7 @@ const PARK_LIMIT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Lanes {
     state: Mutex<State>,
-    /// For each lane, the signal that it has got a request.
+    /// For each shard's queue (lane), the signal that a request was added.
     filled: Vec<Notify>,
     /// Set when the store is closed, and all its tasks are answered.
     pub(crate) is_finished: watch::Sender<bool>,
@@ -35,7 +36,7 @@ pub(crate) struct Lanes {
 struct State {
     limits: Options,
     lanes: Vec<Lane>,
-    /// The lane of each tenant that has had tasks.
+    /// For each tenant that has had tasks, the index of the shard in whose queue they are put.
     routes: HashMap<TenantId, usize>,
     parked: HashMap<TenantId, Vec<Waiting>>,
     /// Nothing takes requests any more, but a move may still be running.
@@ -131,7 +132,8 @@ impl Lanes {
         self.push_locked(&mut self.state.lock(), shard, waiting);
     }
 
-    /// Adds a request to a lane. A full lane refuses the request, unless it has no size: such requests free space, or end locks.
+    /// Adds a request to a shard's queue (lane). A full lane refuses the request, unless it has no size: such requests free space, or end
+    /// locks.
     fn push_locked(&self, state: &mut State, shard: usize, waiting: Waiting) {
         let (Some(lane), Some(filled)) = (state.lanes.get_mut(shard), self.filled.get(shard)) else {
             return;
@@ -149,7 +151,7 @@ impl Lanes {
         filled.notify_one();
     }
 
-    /// Waits for the next batch of a lane. Cancel safe.
+    /// Waits for the next batch of requests in a shard's queue. Cancel safe.
     pub(crate) async fn take(&self, shard: usize) -> Vec<Waiting> {
         loop {
             let batch = self.take_waiting(shard);
@@ -179,7 +181,7 @@ impl Lanes {
         batch
     }
 
-    /// Returns requests to the front of their lane.
+    /// Returns requests to the front of a shard's queue.
     pub(crate) fn put_back(&self, shard: usize, requests: Vec<Waiting>) {
         if let Some(lane) = self.state.lock().lanes.get_mut(shard) {
             for waiting in requests.into_iter().rev() {
@@ -189,7 +191,7 @@ impl Lanes {
         }
     }
 
-    /// Parks tasks that a shard has turned away, and the later tasks of their tenants. Returns those tenants.
+    /// Sets aside (parks) the tasks that a shard has turned away, and the later tasks of their tenants. Returns those tenants.
     pub(crate) fn park(&self, shard: usize, turned_away: Vec<Waiting>) -> Vec<TenantId> {
         if turned_away.is_empty() {
             return Vec::new();
@@ -224,7 +226,7 @@ impl Lanes {
         tenants
     }
 
-    /// Puts the parked tasks of a tenant into the lane of this shard.
+    /// Puts the tasks of a tenant that were set aside (parked) into the queue of this shard.
     pub(crate) fn unpark(&self, tenant: TenantId, shard: usize) {
         let mut state = self.state.lock();
         state.routes.insert(tenant, shard);
@@ -233,7 +235,8 @@ impl Lanes {
         }
     }
 
-    /// Answers requests with an error. Their tenants may have left a shard that is down, so their lanes are chosen again.
+    /// Answers requests with an error. Their tenants may have left a shard that is down, so the shard for their next tasks is chosen
+    /// again.
     pub(crate) fn fail(&self, requests: impl IntoIterator<Item = Waiting>, why: &ProposeError) {
         for waiting in requests {
             if let Some(tenant) = waiting.tenant() {
@@ -243,7 +246,7 @@ impl Lanes {
         }
     }
 
-    /// Gives all requests of a lane that have not been sent a temporary error.
+    /// Fails all unsent requests in a shard's queue with a temporary error.
     pub(crate) fn refuse(&self, shard: usize) {
         let lane = self.state.lock().lanes.get_mut(shard).map(mem::take);
         self.fail(lane.unwrap_or_default().waiting, &ProposeError::Overloaded);
