@@ -158,7 +158,7 @@ use tokio::{runtime::Handle, time::Instant};
 
 use self::web::WebProtocols;
 
-/// A session that crashes more often than this is parked, and its connection is closed.
+/// A session that crashes more often than this is not restarted any more (parked), and its connection is closed.
 const SESSION_INTENSITY: Intensity = Intensity::new(10, Duration::from_secs(60));
 
 /// What belongs to the process and is used by the tree.

@@ -72,7 +72,7 @@ impl ListenerFactory {
         }
     }
 
-    /// The parts of a submission session, for mail of accounts that does not come through a listener.
+    /// The settings and services of a submission session, for mail of accounts that does not come through a listener.
     pub(super) fn submission(&self, config: &Config) -> smtp_server::Parts {
         let scanning = config
             .listeners
@@ -208,8 +208,8 @@ pub(super) fn groupware(parts: &ServerParts, shared: &SessionServices) -> groupw
     groupware::Groupware::new(node, shared.directory.clone(), shared.limits.clone())
 }
 
-/// The parts of SMTP sessions, for deciding what would happen to mail without sending it. A protocol without a listener gets the
-/// usual settings.
+/// The settings and services of SMTP sessions, for deciding what would happen to mail without sending it. A protocol without a listener
+/// gets the usual settings.
 pub(super) fn listener_parts(parts: &ServerParts, shared: &SessionServices) -> ListenerParts {
     let factory = ListenerFactory::new(parts, shared);
     ListenerParts(Arc::new(move |config, protocol| {
@@ -340,7 +340,8 @@ impl ListenerBranch {
         supervisor.child(acceptor)
     }
 
-    /// Admits the clients of edges for as long as the result is kept.
+    /// Lets clients reach this listener through an edge (a rented server that relays connections), for as long as the returned handle is
+    /// kept.
     fn open_entrance(
         &self,
         config: &Config,
@@ -422,7 +423,7 @@ fn only_from(networks: Vec<config::Network>, replies: RefusalReplies, connect: C
     })
 }
 
-/// Makes the function that starts connections, again for each configuration.
+/// Makes the callback that starts a listener's connections. It is called again for each new configuration.
 type MakeConnect = Box<dyn Fn(&ListenerFactory, &Config, &Listener, &Security) -> Connect + Send + Sync>;
 
 /// Makes what the sessions of a listener share.
