@@ -116,14 +116,14 @@ pub struct Presented<'s> {
     pub is_background: bool,
 }
 
-/// What a credential is presented for.
+/// Whether a credential is presented for an ordinary request, or only for setting up a second factor.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Any,
     FactorSetup,
 }
 
-/// What the rights of a credential depend on, besides the directory and the time.
+/// The facts about a request, such as the client's IP address, that limit the rights of its token or session.
 #[derive(Clone, Copy)]
 struct Circumstances {
     purpose: Purpose,
@@ -152,7 +152,7 @@ pub struct Credential {
 }
 
 impl Credential {
-    /// Verifies a secret in memory, and notes the use. `None` if it is unknown.
+    /// Looks up and verifies the secret of a token or session in memory, and records the time of use. `None` if the secret is unknown.
     ///
     /// # Errors
     /// Fails if the secret is known but refused, or if its tenant may not be loaded yet.
@@ -268,7 +268,7 @@ impl Credential {
         self.is_session
     }
 
-    /// By when the user of this session must set up a second factor, if one is owed.
+    /// The time by which the user of this session must set up a second factor, if a required one is missing.
     #[must_use]
     pub fn factor_deadline(&self) -> Option<Timestamp> {
         let snapshot = self.directory.snapshot();
@@ -335,7 +335,8 @@ pub fn is_valid_or_idle(snapshot: &DirectorySnapshot, id: &str, now: Timestamp) 
     found.is_some_and(|found| Rights::unless_idle(snapshot, found, now).is_ok())
 }
 
-/// Whether a credential, or one of its makers, may have lost its rights in a shard that this node cannot reach.
+/// Whether a token or session, or a credential or account that created it, is stored in a shard that this node cannot reach. Its rights
+/// may have been revoked there.
 fn is_cut_off(directory: &Directory, snapshot: &DirectorySnapshot, credential: &IndexedCredential) -> bool {
     chain(snapshot, credential).any(|link| {
         directory.is_cut_off(link.tenant)

@@ -107,7 +107,7 @@ impl Operation for AccountInvite {
     }
 }
 
-/// Where the people who are invited find this server, if it has a web listener.
+/// The origin (scheme, host and port) for invitation links. `None` if the server has no web listener.
 #[must_use]
 pub fn origin(context: &AdminContext) -> Option<String> {
     match discovery::web_host(&context.config()) {
@@ -117,7 +117,7 @@ pub fn origin(context: &AdminContext) -> Option<String> {
     }
 }
 
-/// The credential of a caller, who is about to make a link or other means of access to an account.
+/// Returns the caller's credential, to be recorded as the creator of a link or of another means of access to an account.
 ///
 /// # Errors
 /// Fails when the caller's token or session has just ended.
@@ -160,8 +160,8 @@ pub async fn commit_invitation(
     Ok(link)
 }
 
-/// Ends the invitation of an account that is about to get a role, unless its maker is recorded. Returns whether an invitation was
-/// ended.
+/// Cancels the invitation link of an account that is about to get a role, unless it is recorded who created the link. Returns whether an
+/// invitation was cancelled.
 pub(crate) async fn end_if_maker_is_unknown(
     context: &AdminContext,
     address: &EmailAddress,
@@ -180,7 +180,7 @@ pub(crate) async fn end_if_maker_is_unknown(
     Ok(true)
 }
 
-/// Whether the maker of an invitation could still set the password of its account.
+/// Whether whoever created an invitation link still has the right to set the password of the invited account.
 ///
 /// # Errors
 /// Fails when the store cannot be read, or the maker's tenant is not loaded.
@@ -206,7 +206,8 @@ async fn is_backed_by_maker(
     }
 }
 
-/// Puts a new invitation into a profile. It works when that is committed. Unlike [`commit_invitation`], this records no maker.
+/// Puts a new invitation into a profile. The invitation works once the profile is committed. Unlike [`commit_invitation`], this does not
+/// record who created the invitation.
 pub fn invite(
     context: &AdminContext,
     set: &mut SetProfile,
@@ -236,7 +237,7 @@ pub async fn accept(
     code: &CredentialSecret,
     password: &str,
 ) -> Result<Option<EmailAddress>, Problem> {
-    // Another node may just have secured the maker, or changed a role.
+    // Another node may just have run `account secure` on the invitation's creator, or changed a role.
     if let Ok(directory) = context.service::<directory::Directory>() {
         directory.catch_up().await?;
     }

@@ -15,13 +15,13 @@ use store::record::access::Maker;
 
 use crate::CredentialSecret;
 
-/// How long a login or a proof allows sensitive operations.
+/// How long after a login or a re-authentication a session may run sensitive operations.
 pub const LIFETIME: Duration = Duration::from_mins(10);
 
-/// The field of the [`Problem`] that asks for a proof.
+/// The field name that marks a [`Problem`] as a request to re-authenticate.
 const FIELD: &str = "proof";
 
-/// A way to give a proof.
+/// A way in which the user of a web session can re-authenticate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -62,7 +62,8 @@ pub(crate) fn kinds(
     kinds
 }
 
-/// The error that asks for a proof. The handler of the request adds the [kinds](crate::Credential::proofs) that are accepted.
+/// The error that asks the user to re-authenticate. The handler of the request adds the [kinds](crate::Credential::proofs) that are
+/// accepted.
 #[must_use]
 pub fn refusal(reason: &str) -> Problem {
     Problem::not_allowed(format!("{reason}; confirm that it is you, and try again")).in_field(FIELD)
@@ -74,7 +75,7 @@ pub fn is_refusal(problem: &Problem) -> bool {
     matches!(problem.kind, ProblemKind::NotAllowed) && problem.field.as_deref() == Some(FIELD)
 }
 
-/// The value of the cookie that says when the user of a session has given a proof.
+/// Builds the signed cookie value that says when the user of a session has re-authenticated.
 ///
 /// # Errors
 /// Fails when the store has no key to sign it with.
@@ -84,7 +85,7 @@ pub fn seal(snapshot: &DirectorySnapshot, session: &str, at: Timestamp) -> Resul
     Ok(CredentialSecret(format!("{}.{signature}", at.as_millis())))
 }
 
-/// The time in a proof cookie from [`seal`], if the cookie was made for this session.
+/// Reads the time of the re-authentication from a cookie that [`seal`] has made. `None` unless the cookie was made for this session.
 pub(crate) fn open(
     snapshot: &DirectorySnapshot,
     session: &str,

@@ -55,7 +55,8 @@ impl<'c> Principal<'c> {
                 // The credential may have been revoked while the client sent the body.
                 let rights = Rights::of(&snapshot, credential, now)?;
                 match reach {
-                    // A request that is limited to one account uses the stored grant, even if the session is an administrator's.
+                    // A request that is limited to one account uses the role that is stored with the credential, even if the session's
+                    // user is an administrator.
                     Reach::Account(..) => credential.record.grant.clone(),
                     _ => rights.grant,
                 }
@@ -106,7 +107,8 @@ impl<'c> Principal<'c> {
         newest_first(credentials)
     }
 
-    /// The tokens and sessions among which an owner finds its own. `None` for an administrator, who also sees those of others.
+    /// The tokens and sessions to search when an account owner looks for their own. `None` for an administrator, who also sees those of
+    /// others.
     pub(crate) fn own_credentials(&self) -> Option<Vec<&IndexedCredential>> {
         let account = self.grant.account()?;
         let mut found = self.snapshot.credentials_acting_as(Some(account));
@@ -149,7 +151,7 @@ impl<'c> Principal<'c> {
         }
     }
 
-    /// See [`check_rank`].
+    /// Refuses an action on an account whose role has rights that the caller lacks. See [`check_rank`].
     pub(crate) fn check_rank(&self, (tenant, account): (TenantId, AccountId)) -> Result<(), Problem> {
         let Some(role) = self.snapshot.access.roles.get(&account) else {
             return Ok(());

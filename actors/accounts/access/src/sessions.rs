@@ -105,7 +105,8 @@ impl SessionUser {
     #[must_use]
     pub fn of_account_at_provider(snapshot: &DirectorySnapshot, account: AccountId) -> Option<Self> {
         let mut user = Self::of_account(snapshot, account)?;
-        // An older node would refuse such a session, and a rule exists only when all nodes are upgraded.
+        // Mark the session as a login at the provider only if the tenant requires a second factor. An older node would refuse a marked
+        // session, and that rule can exist only when all nodes are upgraded.
         if snapshot.factor_rule(snapshot.tenant(account)?).is_some() {
             user.password = Some(provider_digest(user.password));
         }
@@ -161,8 +162,8 @@ impl SessionUser {
                 return Err(why);
             }
         };
-        // The record of the user belongs to no tenant, because its role can move to another; so it has no name, which erasure would
-        // have to remove.
+        // The user's record belongs to no tenant, because the user's role can move to another tenant. The name is left empty, so that
+        // erasing a tenant need not remove it.
         let user = StoredCredential {
             hash,
             name: String::new(),

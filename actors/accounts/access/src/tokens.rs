@@ -114,7 +114,8 @@ impl Operation for TokenAdd {
             let scopes = self.scopes(&self.scope, &principal, &maker, &grant, now)?;
             (names(scopes), "ang_", "token")
         } else {
-            // The maker needs the scopes that the restriction implies, but the record names none of them.
+            // The token's creator must have the scopes that the restriction implies, although the stored token lists only the scope
+            // "restricted".
             self.scopes(&names(access.scopes()), &principal, &maker, &grant, now)?;
             (
                 vec![RESTRICTED_SCOPE.to_owned()],
@@ -383,7 +384,7 @@ async fn details(
     }
 }
 
-/// Whether another token may be created.
+/// Checks that the caller may create another token, and that no limit on tokens is reached.
 fn check_token_limits(principal: &Principal<'_>, grant: &Grant) -> Result<(), Problem> {
     let snapshot = &principal.snapshot;
     if let Some(tenant) = principal.grant.tenant() {

@@ -78,7 +78,7 @@ fn attempt(factor: &mut SecondFactor, code: &str, now: Timestamp) -> bool {
     is_right
 }
 
-/// Forgets a step that was used while the clock was ahead, because it would block all codes until its time.
+/// Forgets the last used TOTP time step if it was recorded while the clock was ahead, because it would block all codes until that time.
 ///
 /// `latest` does not follow a clock that jumps back, so such a jump makes no used code valid again.
 const fn forget_future_step(factor: &mut SecondFactor, latest: Timestamp) {

@@ -32,7 +32,7 @@ pub(crate) const fn usual(kind: CollectionKind) -> (&'static str, Option<&'stati
 }
 
 impl Groupware {
-    /// The collection of a public link, and a guest who may read it and nothing else.
+    /// Resolves the token of a public link to its collection (such as a calendar), and to a guest user who may read only that collection.
     pub async fn by_link(&self, token: &str) -> Result<(User, Collection)> {
         let octets = BASE64URL_NOPAD.decode(token.as_bytes()).unwrap_or_default();
         let (&[owner, id, secret], []) = octets.as_chunks::<16>() else {
@@ -55,13 +55,14 @@ impl Groupware {
         Ok((guest.following(link)?, collection))
     }
 
-    /// A guest who may read nothing yet. A suspended account has none.
+    /// Builds a guest user, still without rights, for the visitors of an owner's public links. Fails if the owner is suspended.
     pub(crate) fn guest_of(&self, owner: AccountId) -> Result<User> {
         let mut guest = self.user(owner)?;
         if self.directory.is_suspended(owner) {
             return Err(GroupwareError::NotFound);
         }
-        // All guests of an owner have one share of the thread pool, which is not the owner's.
+        // Give all guests of an owner one made-up account id, so that they share a part of the thread pool and cannot use up the owner's
+        // part.
         guest.account = AccountId::from_bytes(owner.to_bytes().map(|octet| !octet));
         Ok(guest)
     }
@@ -74,7 +75,8 @@ impl User {
             return self.collections_with_defaults().await;
         }
 
-        // A restricted credential does not see all default collections, and may create none.
+        // A restricted password or token does not see all default collections and may create none, so create the missing ones with full
+        // access.
         let account = self.clone().with_access(Access::FULL);
         Box::pin(account.collections_with_defaults()).await?;
         self.read(|reader| reader.collections()).await

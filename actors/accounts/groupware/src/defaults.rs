@@ -77,7 +77,8 @@ impl User {
         self.commit(commands).await.map(drop)
     }
 
-    /// The commands after which the user has exactly one default of each kind; none if that is so already.
+    /// The commands that give the user exactly one default collection of each kind (calendar, address book and so on). Empty if nothing
+    /// needs repair.
     pub(crate) fn repair_defaults(&self, all: &[Collection]) -> Vec<Command> {
         let mut commands = Vec::new();
         for kind in CollectionKind::ALL {

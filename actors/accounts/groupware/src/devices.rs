@@ -65,7 +65,7 @@ impl User {
 
     /// Forgets a device. If the device connects again, it is treated as new.
     pub async fn remove_device(&self, id: &str) -> Result<()> {
-        // The sweeper may rename the record meanwhile.
+        // Retry on a conflict, because the sweeper (the store's garbage collector) may rename the device's record meanwhile.
         retry(|| async {
             let (name, device) = self.stored_device(id).await?.ok_or(GroupwareError::NotFound)?;
             let delete = Save::delete(&DEVICES, self.tenant, &name).replacing(Some(&device))?;
@@ -115,7 +115,8 @@ impl User {
     async fn add_device(&self, device: &Device) -> Result<()> {
         let (name, other_name) = self.names_of_new_device(&device.id).await?;
 
-        // While the format level rises, another node may add the same device under the other name.
+        // The record's name depends on the cluster's format level. During an upgrade another node may add the same device under the other
+        // name, so require that name to be unused.
         let save = Save::new(&DEVICES, self.tenant, &name, device)?.replacing(None::<&Device>)?;
         let is_only_record = Save::unchanged(&DEVICES, self.tenant, &other_name, None)?;
 
@@ -125,13 +126,15 @@ impl User {
         self.commit(commands).await.map(drop)
     }
 
-    /// The name for the record of a new device, and the name that it would have at the other format level.
+    /// The two names that a new device's record can have, clear or hidden, depending on the cluster's format level. The name to use now
+    /// comes first.
     async fn names_of_new_device(&self, id: &str) -> Result<(String, String)> {
         let node = self.groupware.node.clone();
         let account = self.account;
         let id = id.to_owned();
 
-        // Not through a reader, which sees only its tenant: the secret and the format level belong to the server.
+        // Read the store directly, because a `Reader` sees only its tenant. The secret for hiding names and the cluster's format level
+        // belong to the whole server.
         let read = self
             .groupware
             .node

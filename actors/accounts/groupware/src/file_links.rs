@@ -73,7 +73,7 @@ fn default_files(reader: &Reader<'_>, owner: AccountId) -> Result<MailboxKey> {
     Err(GroupwareError::NotFound)
 }
 
-/// The ids of all files of a collection that have a link. Blocks.
+/// The ids of all files of a collection that have a public link. Blocks.
 ///
 /// # Errors
 /// Fails when the store cannot be read.
@@ -99,7 +99,7 @@ impl User {
         self.end_links(key, &linked.await?).await
     }
 
-    /// The ids of the files with a link: this item, or those below it.
+    /// The ids of the files that have a public link: `item` itself if it is a file, or else the files below that folder.
     pub(crate) async fn linked_files(&self, collection: &Collection, item: &Item) -> Result<Vec<Uid>> {
         if !item.is_folder {
             return Ok(Vec::from_iter(

@@ -230,7 +230,7 @@ struct BlobRange {
 }
 
 impl BlobRange {
-    /// The next piece. Blocks.
+    /// Reads the next bytes of the range, at most one chunk. `None` at the end of the range. Blocks.
     fn next(mut self) -> Result<Option<(Bytes, Self)>, BlobError> {
         if self.range.is_empty() {
             return Ok(None);

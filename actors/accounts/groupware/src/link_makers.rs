@@ -102,7 +102,8 @@ impl Reader<'_> {
         let maker = record.credential;
         let pause = match directory.check_credential(&maker, Purpose::Deferred, self.now) {
             Ok(()) => None,
-            // No link of a suspended owner works, and none needs a confirmation afterwards.
+            // While the owner is suspended, none of their links works anyway. Do not pause the link, so that it needs no confirmation
+            // after the suspension.
             Err(Ended::AccountSuspended) if maker.account == Some(key.account) => None,
             Err(ended @ Ended::NotLoaded) => return Err(Problem::unavailable(ended.to_string()).into()),
             Err(ended) => Some(LinkPause::Credential(ended)),
@@ -125,7 +126,8 @@ impl User {
         Ok(provenance::record(node, self.tenant, name, credential.clone(), None).await?)
     }
 
-    /// Lets this guest follow a link, for as long as the credential of its maker is valid. A paused link looks like a wrong one.
+    /// Lets this guest use a public link, for as long as the credential that created the link is valid. A paused link gives the same
+    /// error as an unknown one.
     pub(crate) fn following(self, link: Option<PublicLink>) -> Result<Self> {
         let Some(PublicLink { maker, pause: None }) = link else {
             return Err(GroupwareError::NotFound);

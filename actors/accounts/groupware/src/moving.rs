@@ -99,7 +99,7 @@ impl User {
         Ok(written)
     }
 
-    /// Copies an item without those below it.
+    /// Copies an item, but not the items below it if it is a folder. Those are returned as still to be copied.
     async fn begin_copy(
         &self,
         from: ItemPath<'_>,
@@ -156,7 +156,7 @@ impl User {
         Ok(target)
     }
 
-    /// Empties what is at a destination, and returns the first commands of the move or copy.
+    /// Empties the folder that a move or copy is about to overwrite, if there is one, and returns the first commands of the move or copy.
     async fn clear_destination(
         &self,
         target: &WriteTarget,

@@ -86,7 +86,7 @@ pub struct Collection {
     pub created: Timestamp,
     /// A counter that grows with each change of the collection or its items.
     pub modseq: ModSeq,
-    /// Removals of items up to this MODSEQ are forgotten.
+    /// The MODSEQ up to which removed items are no longer recorded. A client with an older sync position must list the collection again.
     pub floor: ModSeq,
     /// The id of the collection's newest item.
     pub last_id: Uid,
@@ -195,7 +195,8 @@ impl<'r> Reader<'r> {
         }
     }
 
-    /// Reads with the rights of another account of the tenant, unchecked: for free-busy and scheduling. A restriction stays.
+    /// Returns a reader with the rights of another account of the tenant, for free-busy and scheduling. No permission is checked. Any
+    /// restriction of the credential still applies.
     #[must_use]
     pub const fn as_owner(&self, account: AccountId) -> Self {
         Self { account, ..*self }
@@ -213,7 +214,7 @@ impl<'r> Reader<'r> {
         self.open(key.ok_or(GroupwareError::NotFound)?)
     }
 
-    /// The collection of an account that has a name. Calendars, task lists and notes count as one kind.
+    /// Finds an account's collection by its name. Calendars, task lists and notes share one set of names.
     pub fn named(&self, owner: AccountId, kind: CollectionKind, name: &str) -> Result<Collection> {
         for key in self.keys()?.filter(|key| key.account == owner) {
             let found = self.find(key)?;

@@ -36,7 +36,7 @@ const AFTER_FAILURE: Duration = Duration::from_secs(60);
 const AFTER_LAG: Duration = Duration::from_secs(10);
 /// How often all tenants are searched without a cause, in case the directory was slower than [`AFTER_CHANGE`].
 const INTERVAL: Duration = Duration::from_hours(1);
-/// Events that have been over for this many seconds keep the address that they had.
+/// Events that ended more than this many seconds ago keep the former address of a renamed account.
 const PAST: i64 = 24 * 60 * 60;
 
 /// The actor that updates the meetings of renamed accounts. Its only message is a text, with which the actor crashes.
@@ -61,7 +61,7 @@ impl Actor for RenamedMeetings {
     }
 }
 
-/// Where to look for former addresses.
+/// The tenants to search for the former addresses of renamed accounts.
 enum Search {
     AllTenants,
     Tenants(BTreeSet<TenantId>),
@@ -125,7 +125,8 @@ async fn changed_addresses(
     Some(Search::Tenants(tenants))
 }
 
-/// Replaces the former addresses that no longer lead to their accounts. Returns whether that has succeeded for all.
+/// Replaces, in the meetings of renamed accounts, the former addresses that no longer lead to those accounts. Returns whether that has
+/// succeeded for all accounts.
 async fn follow_all(context: &AdminContext, search: Search) -> bool {
     let waiting = match not_replaced(context, search).await {
         Ok(waiting) => waiting,
@@ -235,7 +236,7 @@ impl User {
         outcome
     }
 
-    /// Stores one of the user's meetings with the present addresses, if it has former ones.
+    /// Rewrites one of the user's meetings with the present addresses of renamed accounts, if it contains former addresses.
     async fn follow_in(&self, collection: &Collection, id: Uid) -> Result<()> {
         let user = self.clone();
         let calendar = collection.clone();

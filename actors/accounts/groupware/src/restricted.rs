@@ -98,7 +98,7 @@ impl User {
                 Command::PutItem(put) => changed.extend([put.collection]),
                 Command::RemoveItem(removal) => changed.extend([removal.collection]),
                 Command::MoveItem(moving) => changed.extend([moving.from, moving.to]),
-                // The record and the mail of a meeting. They are accepted only together with the change of an item.
+                // These commands save a meeting's record and queue its mail. They are allowed only together with the change of an item.
                 Command::Save(_) | Command::Accept(_) => {}
                 _ => return Err(ONLY_ITEMS),
             }

@@ -106,19 +106,21 @@ pub(crate) struct Scheduling<'a> {
     owner: AccountId,
     directory: Arc<DirectorySnapshot>,
     now: Timestamp,
-    /// False if the user is no delegate of the owner, who has only planned this meeting in a calendar that both can change.
+    /// False if the user is not the owner's delegate, but changes a meeting that the owner has only planned in a calendar that both can
+    /// write to.
     sends_as_owner: bool,
-    /// Who the addresses in the meeting stand for. With `None`, the owner's saved record is read when mail is written.
+    /// Which account each address in the meeting stands for. If `None`, the owner's saved record of the meeting is read when mail is
+    /// written.
     people: Option<People>,
 }
 
-/// A change with its mail.
+/// The result of scheduling a change of an event: the data to store, and the invitations or replies to send.
 #[derive(Default)]
 pub(crate) struct Scheduled {
     /// What to store, if it is not what the client has sent.
     pub(crate) data: Option<Bytes>,
     pub(crate) drafts: Vec<MailDraft>,
-    /// The value of [`PLANNER`].
+    /// The value for the item's property [`PLANNER`], which names the account that has planned the event in another's calendar.
     pub(crate) planner: Option<String>,
     /// Saves the record of the meeting, if that has changed.
     pub(crate) record: Option<Command>,
@@ -143,7 +145,8 @@ impl<'a> Scheduling<'a> {
         }
     }
 
-    /// Takes the people from the record of a stored copy, which knows them also if it has never been saved.
+    /// Takes the mapping from addresses to accounts from the record of a stored meeting. That record has the mapping even if it has never
+    /// been saved.
     pub(crate) fn use_people_of(&mut self, meeting: &Meeting) {
         self.people = Some(meeting.people.clone());
     }
@@ -175,7 +178,7 @@ impl<'a> Scheduling<'a> {
         address.filter(|_| self.user.account != self.owner)
     }
 
-    /// Applies a rule of [`itip`] for the owner.
+    /// Calls a scheduling function of [`itip`] with the calendar's owner as the calendar user.
     pub(crate) fn rule<T>(&self, rule: impl FnOnce(CalendarUser<'_>) -> T) -> T {
         rule(CalendarUser {
             owns: &|address| self.owns(address),
@@ -296,8 +299,9 @@ impl<'a> Scheduling<'a> {
         Ok(drafts)
     }
 
-    /// Names the author, and applies the rule of submission to From. In place of an address that the account may not send as, the account's address sends, as SENT-BY.
-    /// A reply keeps the alias, because the organizer takes it only from the address that was invited.
+    /// Adds the author's display name, and checks From by the same rule as submitted mail. If the account may not send as that address,
+    /// the account's own address sends, and is named in SENT-BY. A reply keeps an alias, because the organizer accepts it only from the
+    /// address that was invited.
     fn check_author(&self, message: &mut ItipMessage) -> Result<()> {
         if self.mask_of(message).is_some() {
             return Ok(());

@@ -131,7 +131,7 @@ impl User {
         Err(problem.into())
     }
 
-    /// The name of the lock by which an account has one feed in memory at a time, and one writer of its subscriptions.
+    /// The name of the lock that limits an account to one calendar feed in memory at a time, and to one writer of its subscriptions.
     #[must_use]
     pub fn feed_lock(&self) -> String {
         format!("calendar feeds {}", self.account)

@@ -138,7 +138,7 @@ impl WriteTarget {
         })
     }
 
-    /// The command that stores an item here, whose content is in its record or in the store already.
+    /// The command that stores an item at this path. The item's content must be inline in its record, or be in the store already.
     pub(crate) fn put(&self, item: Item) -> PutItem {
         PutItem {
             collection: self.collection.key,

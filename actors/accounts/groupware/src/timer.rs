@@ -48,7 +48,7 @@ pub trait CollectionJob: Send + Sync + 'static {
     /// Whether the collections of an account are also visited after its preferences have changed.
     const READS_PREFERENCES: bool = false;
 
-    /// Whether a collection is visited at all.
+    /// Whether the job applies to a collection. Other collections are never visited.
     fn concerns(row: &CollectionRow) -> bool;
 
     /// Does what is due, and returns when to come again if the collection does not change.

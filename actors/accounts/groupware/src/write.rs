@@ -137,7 +137,8 @@ impl User {
         Ok(written)
     }
 
-    /// The command for a client's change, and that for the record of its meeting. The mail that it causes is added to `drafts`.
+    /// Prepares two commands: one that stores a client's change of an item, and one that saves the record of its meeting. The scheduling
+    /// mail that the change causes is added to `drafts`.
     pub(crate) async fn prepare_scheduled(
         &self,
         target: &WriteTarget,
@@ -261,7 +262,7 @@ impl User {
         .await
     }
 
-    /// Stores an item, unless the locks have changed.
+    /// Commits the command that stores an item. Fails if the collection's WebDAV locks have changed since they were read.
     pub(crate) async fn commit_put(&self, target: &WriteTarget, put: PutItem) -> Result<Outcome> {
         self.commit_put_with(target, put, None).await
     }
@@ -377,7 +378,7 @@ pub(crate) fn check_component(collection: &Collection, item: &Item) -> Result<()
     }
 }
 
-/// Checks that no item of a collection has the UID of this one, except those with these names.
+/// Checks that no other item in the collection has the iCalendar or vCard UID of `item`. Items whose names are in `except` do not count.
 pub(crate) fn check_uid(
     reader: &Reader<'_>,
     collection: &Collection,

@@ -75,7 +75,7 @@ impl SearchIndex {
         )
     }
 
-    /// Looks for keys in a block of the mailbox's owner. Blocks.
+    /// Searches one block of the full-text index of the mailbox's owner for these search terms. Blocks the thread.
     #[must_use]
     pub fn search(&self, mailbox: MailboxKey, block: u32, keys: &[TextKey]) -> BlockMatches {
         let owner = (mailbox.tenant, mailbox.account);
@@ -126,9 +126,9 @@ impl SearchIndex {
 enum Msg {
     /// Update an account's index: a search has met messages that are not in the index, or a search is expected.
     Update(Owner),
-    /// Write the file that the function encodes.
+    /// Write an account's sorted list of emails to its file. The function encodes the list.
     SaveEmails(Owner, Box<dyn FnOnce() -> io::Result<Vec<u8>> + Send>),
-    /// Delete an index, answer, and build it again.
+    /// Delete an account's index, reply to the caller, and then build the index again.
     Rebuild(Owner, Reply<io::Result<()>>),
     /// Delete the indexes of a tenant that has no accounts any more.
     Erase(TenantId, Reply<io::Result<()>>),
@@ -259,7 +259,7 @@ impl Work {
         self.current.is_none() && self.waiting.is_empty()
     }
 
-    /// Updates one block, or begins with the next account.
+    /// Does one step of indexing: updates one block of the current account's index, or begins with the next account.
     fn step(&mut self, store: &Store, files: &IndexFiles) -> io::Result<()> {
         if let Some(mut update) = self.current.take() {
             if update.step(store, files)?.is_continue() {

@@ -101,7 +101,8 @@ impl IndexNodes {
 
     /// The node that has the index of an account, unless that is this node.
     pub(crate) fn other_holder(&self, account: AccountId) -> Option<NodeId> {
-        // This node always counts, so that it does not delete its indexes while it starts or is cut off.
+        // This node always counts as a candidate for holding an index, so that it does not delete its indexes while it starts or is cut
+        // off.
         let own = self.node.number();
         let share = self.node.share();
         let candidates = share.workers().iter().copied().chain([own]);

@@ -38,7 +38,7 @@ pub(crate) struct Update {
     pub(crate) owner: Owner,
     /// The account's MODSEQ at the time when its messages were listed.
     pub(crate) modseq: ModSeq,
-    /// The blocks that are left, with their messages.
+    /// The index blocks that are still to be updated, by number, each with its messages.
     blocks: BTreeMap<u32, Vec<(Document, MailboxId, Uid)>>,
 }
 
@@ -66,7 +66,7 @@ impl Update {
         })
     }
 
-    /// Updates the newest block that is left.
+    /// Updates the newest of the index blocks that are still to be updated.
     pub(crate) fn step(&mut self, store: &Store, files: &IndexFiles) -> io::Result<ControlFlow<()>> {
         let Some((number, mut messages)) = self.blocks.pop_last() else {
             return Ok(ControlFlow::Break(()));

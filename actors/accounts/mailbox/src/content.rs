@@ -112,7 +112,7 @@ impl MessageSource for TenantMessages<'_> {
 struct StoredMessage {
     /// The header fields that the delivery has put before the message.
     prefix: Bytes,
-    /// The first chunk. All others but the last have the same size.
+    /// The first chunk of the message's data. All further chunks except the last have the same size as this one.
     first: Bytes,
     blob: BlobId,
     store: Store,
@@ -178,7 +178,7 @@ impl MessageContent for LocatedMessage {
     }
 }
 
-/// What the client is told of a chunk that cannot be read. The message may have been expunged just now.
+/// The IMAP error for a chunk of a message that cannot be read. Looks the message up again, because it may have been expunged just now.
 fn explain(store: &Store, place: (MailboxKey, Uid), why: BlobError) -> ImapError {
     find(&store.snapshot(), place)
         .err()

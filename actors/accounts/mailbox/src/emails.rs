@@ -73,7 +73,7 @@ impl Emails {
         Self::current_with_files(cache, None, store, tenant, owner, user)
     }
 
-    /// Like [`Self::current`], but the index of a large account is also kept with the files of its search index.
+    /// Like [`Self::current`], but the email index of a large account is also saved to disk, beside the account's full-text index.
     pub fn current_with_files(
         cache: &ViewCache,
         files: Option<&SearchIndex>,

@@ -39,7 +39,7 @@ pub(crate) struct OpenMailbox {
     pub(crate) is_notified: AtomicBool,
     /// When the mailbox was last read, by the logical clock of the memory budget.
     pub(crate) last_use: AtomicU64,
-    /// The mark for `\Recent`, which reaches the store a little later.
+    /// The highest UID that a session has claimed as `\Recent`. The value reaches the store a little later.
     pub(crate) recent: AtomicU32,
     index: Weak<Index>,
 }
@@ -140,7 +140,7 @@ impl Drop for OpenMailbox {
             return;
         };
         let mut index = index.write();
-        // The mailbox may have been opened again already.
+        // Remove the table's entry only if it is dead, because the mailbox may have been opened again already.
         if index
             .get(&self.key)
             .is_some_and(|entry| entry.strong_count() == 0)

@@ -54,8 +54,8 @@ pub fn without_assistant_keyword(flags: &Flags) -> Flags {
     Flags::new(flags.system, others.cloned())
 }
 
-/// Notes that a restricted credential adds these messages. Call it before the import, so that a kill cannot leave a message
-/// without its record.
+/// Records that a restricted credential adds these messages. Call it before the import, so that a kill cannot leave a message without its
+/// record.
 ///
 /// # Errors
 /// Fails when the store does not commit the records.
@@ -93,7 +93,7 @@ fn record_name(account: AccountId, blob: BlobId) -> String {
     format!("{account}/added/{blob}")
 }
 
-/// Notes that a restricted credential deletes these messages. Call it before the deletion, like [`record`].
+/// Records that a restricted credential deletes these messages. Call it before the deletion, like [`record`].
 ///
 /// # Errors
 /// Fails when the messages cannot be read, or the store does not commit the records.

@@ -18,8 +18,8 @@ use store::{
 const RECENT_MAILBOXES: usize = 5;
 const RECENT_UIDS: u32 = 200;
 
-/// Corrects the thread of a message that the owner of a mailbox has written. A reply to a message without References has at most
-/// two ids there, and the first may be that of a reply. RFC 5322 §3.6.4
+/// Corrects the thread of a message that the owner of a mailbox has written. If the parent had no References, the reply's References has
+/// at most two ids, and the first may itself be a reply instead of the thread's root. RFC 5322 §3.6.4
 pub async fn join(node: &Node, key: MailboxKey, message: &mut NewMessage) {
     let summary = message.summary.as_deref().and_then(Summary::read);
     if let Some(thread) = message.thread

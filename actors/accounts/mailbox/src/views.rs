@@ -63,8 +63,8 @@ pub struct StampedView {
     pub(crate) view: Arc<MailboxView>,
 }
 
-/// The last view that a reader got other than by publication. It spares the same work in the rest of a command, and must be dropped
-/// after that, because it is outside of the budget.
+/// The last view of a mailbox that a reader has obtained for itself, instead of using the actor's published one. It saves repeating that
+/// work within one command, and must be dropped afterwards, because it does not count towards the memory budget.
 #[derive(Default)]
 pub struct OwnView(Option<(MailboxKey, Arc<StampedView>)>);
 
@@ -127,7 +127,8 @@ impl ViewCache {
             Some(known) if known.is_near(&state) => {
                 read_and_offer(&snapshot, key, Some(&known), state, open)?
             }
-            // Accounts share partitions, so a key with another account finds the mailbox too. The mailbox must not get a second actor.
+            // Accounts share partitions of the store, so a key with the wrong account also finds the mailbox. Read such a view directly,
+            // because the mailbox must not get a second actor.
             _ if state.owner != key.account => StampedView::read(&snapshot, key, None, state)?,
             known => match self.ask_actor(key) {
                 Some(answer) => answer,
@@ -139,7 +140,8 @@ impl ViewCache {
         Ok(Some(view))
     }
 
-    /// Has `waker` woken after each change of a mailbox. Without actors, that is left to the `watchers` of the change feed.
+    /// Registers `waker` to be woken after each change of a mailbox. If this cache has no mailbox actors, it is registered with
+    /// `watchers`, which the change feed wakes.
     pub fn subscribe(&self, key: MailboxKey, waker: Waker, watchers: &Watchers) -> Subscription {
         let mailbox = self.actors.is_some().then(|| self.open.get_or_open(key));
         let watchers = mailbox.as_ref().map_or(watchers, |mailbox| &mailbox.watchers);
@@ -156,7 +158,7 @@ impl ViewCache {
         }
     }
 
-    /// Raises the mark for `\Recent` in memory, and returns what it was.
+    /// Raises, in memory, the highest UID that a session has claimed as `\Recent`, and returns the previous value.
     pub fn claim_recent(&self, key: MailboxKey, uid: u32) -> u32 {
         let mailbox = self.open.get(key);
         mailbox.map_or(0, |mailbox| mailbox.recent.fetch_max(uid, Relaxed))
@@ -182,7 +184,7 @@ impl ViewCache {
         self.open.budget.resize(id, octets, kept);
     }
 
-    /// Notes a use, and starts the actor if it has ended. Does not wait for it.
+    /// Marks the mailbox as used, and starts its actor if that has ended. Does not wait for the actor.
     fn keep_open(&self, mailbox: &OpenMailbox) {
         mailbox.last_use.store(self.open.budget.now(), Relaxed);
         if mailbox.actor.load().is_none()
@@ -207,7 +209,7 @@ impl ViewCache {
     }
 }
 
-/// Makes a view for this reader, and spares the actor the same work.
+/// Builds a view of the mailbox for this reader, and offers it to the mailbox's actor, which then need not build the view itself.
 fn read_and_offer(
     snapshot: &View,
     key: MailboxKey,
@@ -225,7 +227,8 @@ fn read_and_offer(
 }
 
 impl StampedView {
-    /// Reads what has changed since an older view, or everything if that is not known. Both views share what is the same.
+    /// Builds the current view of a mailbox by applying the changes since an `old` view, or by reading everything if those changes are
+    /// not known. The new view shares unchanged data with the old one.
     pub(crate) fn read(
         snapshot: &View,
         key: MailboxKey,
@@ -290,7 +293,7 @@ pub const fn counters(state: &MailboxState) -> MailboxCounters {
     }
 }
 
-/// What is listed of a stored message.
+/// Converts a stored message to its row in the view of a mailbox: UID, size, flags and date.
 #[must_use]
 pub fn message_row(uid: Uid, message: &MailboxMessage) -> MessageRow {
     let keywords = message.flags.keywords();

@@ -124,7 +124,8 @@ struct Observation {
 }
 
 impl Observation {
-    /// The changes of the senders' standings after a move to Junk or out of it. They apply whatever the tenant's tier is. Blocks.
+    /// The changes of the account's opinion of each sender (its standing) after a move into Junk or out of it. They apply whatever the
+    /// tenant's tier is. Blocks.
     fn standings(&self, store: &Store) -> Result<Vec<Save>, Problem> {
         let view = &store.snapshot();
         let Some((is_spam, true)) = self.action.meaning(view, self.mailbox)? else {
@@ -184,7 +185,8 @@ impl Observation {
                 {
                     continue;
                 }
-                // The store decides on the limits. Checking them here saves a command.
+                // The store enforces the limits on implicit labels. Checking them here too avoids sending a command that would have no
+                // effect.
                 let sender = sample(HEADER_OCTETS)?.sender();
                 if !training.count_implicit(sender, self.at) {
                     continue;
@@ -206,7 +208,8 @@ impl Observation {
     }
 }
 
-/// Whether an implicit label is worth learning. A message without a prefix was not delivered, but uploaded or imported.
+/// Whether an implicit label (such as "was read, so it is not spam") is worth learning. `prefix` has the header fields added at delivery;
+/// it is empty for a message that was uploaded or imported.
 fn is_informative(prefix: &[u8], is_spam: bool, training: &Training) -> bool {
     let signals = Report::of_fields(prefix).unwrap_or_default();
     if is_spam && signals.points() >= Points::JUNK {

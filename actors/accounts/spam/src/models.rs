@@ -31,7 +31,7 @@ use crate::{
     training::{Events, MAX_EVENTS, by_class},
 };
 
-/// How often the model of the server follows the accounts that share their training.
+/// How often the server-wide spam model is rebuilt from the accounts that share their training.
 const REFRESH: Duration = Duration::from_mins(10);
 /// The server's model uses at most this many of the sharing accounts: those that have learned last. The next constant limits how many
 /// of their newest messages it uses.
@@ -44,7 +44,7 @@ pub struct SpamFilter(Arc<Mutex<ModelCache>>);
 
 #[derive(Default)]
 struct ModelCache {
-    /// The models with enough events, loaded or not. Complete once `server` is set.
+    /// The models that have enough training events to be used, whether they are loaded or not. The set is complete once `server` is set.
     trained: HashSet<ModelKey>,
     server: Option<CachedModel>,
     /// When the last reading of `trained` and `server` began.
@@ -133,7 +133,7 @@ impl SpamFilter {
         (cache.server, cache.refreshed) = (None, None);
     }
 
-    /// Reads which models there are if that is due, so that deliveries seldom have to. Blocks.
+    /// Refreshes the list of trained models and the server-wide model if that is due, so that deliveries seldom have to. Blocks.
     pub fn refresh(&self, store: &Store) {
         if let Err(why) = self.server_model(store) {
             report(ModelKey::SERVER, "read its models", &why);
@@ -228,7 +228,7 @@ impl SpamFilter {
         cache.refreshed = Some(Instant::now());
         drop(cache);
 
-        // When a shard returns, the feed calls `missed`, and the models of its accounts are found.
+        // Skip shards that are down. When a shard returns, the change feed calls `missed`, and the models of its accounts are found then.
         let view = store.snapshot().skip_unavailable();
         let mut trained = Vec::new();
         let mut sharing = Vec::new();

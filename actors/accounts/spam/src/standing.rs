@@ -67,7 +67,8 @@ impl Author {
         )
     }
 
-    /// The changes that give the author a standing. `Junked` takes precedence, so only `Welcome` has to remove the other record.
+    /// The store changes that record the account's opinion (standing) of this author. `Junked` takes precedence, so only `Welcome` has to
+    /// remove the other record.
     pub(crate) fn saves(
         &self,
         owner: ModelKey,

@@ -46,7 +46,8 @@ pub struct SharedSample(Arc<OnceLock<Sample>>);
 pub struct JudgedMessage<'a> {
     /// The blob with the message's data.
     pub blob: &'a BlobRef,
-    /// The whole message, if the change feed has just reported it: then it has reported all earlier training, too.
+    /// The whole message, if the change feed has just reported it. In that case the feed has also reported all earlier training, so
+    /// cached models are current.
     pub text: Option<&'a [u8]>,
     /// Whether DMARC has passed.
     pub is_author_proven: bool,

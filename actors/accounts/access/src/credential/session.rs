@@ -57,7 +57,8 @@ impl Credential {
         let recent_login_is_enough = match sensitivity {
             Sensitivity::Sensitive => true,
             Sensitivity::CriticalForOwnAccount => !is_own_account,
-            // A critical request needs a proof. A session from `angarium web` has no account, so it can only show a recent login.
+            // A critical request needs a re-authentication. The exception is a session from `angarium web`: it has no account to
+            // re-authenticate with, so a recent login is enough.
             _ => self.caller.account.is_none(),
         };
 
@@ -72,7 +73,7 @@ impl Credential {
         Err(proof::refusal("a session alone is not enough for this"))
     }
 
-    /// Until when the last proof of this session allows sensitive operations, if it still does.
+    /// Until when the user's last re-authentication allows sensitive operations. `None` if there was none, or if that time has passed.
     #[must_use]
     pub fn proved_until(&self) -> Option<Timestamp> {
         let proved = self.circumstances.proved?;
@@ -109,7 +110,7 @@ impl Credential {
         (could_have_role && has_lapsed).then_some(role)
     }
 
-    /// Notes that this session has used its administrative role, which then lasts another hour.
+    /// Records that this session has used its administrative role, so that the role lasts another hour.
     pub fn note_administration(&self, context: &AdminContext) {
         let snapshot = self.directory.snapshot();
         let Some(session) = snapshot.access.credentials.get(&self.id) else {
@@ -127,7 +128,7 @@ impl Credential {
     }
 }
 
-/// Whether the login of a session, or the proof that has come with the request, still gives its role.
+/// Whether a session still has its administrative role, counted from its login or from its user's last re-authentication.
 pub(super) fn keeps_role(
     snapshot: &DirectorySnapshot,
     session: &IndexedCredential,

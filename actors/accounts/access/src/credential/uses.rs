@@ -1,5 +1,5 @@
-//! Notes when a token or a session was used: in memory at each request, and in the store every few minutes, for other nodes and
-//! for the next start. No request waits for that write.
+//! Records when a token or a session was used: in memory at each request, and in the store every few minutes, for other nodes and for the
+//! next start. No request waits for that write.
 
 use directory::access::IndexedCredential;
 use message::{TenantId, Timestamp};

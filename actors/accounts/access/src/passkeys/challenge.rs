@@ -11,7 +11,7 @@ use store::record::access::SpentChallenge;
 /// How long the user has to answer.
 pub(super) const LIFETIME: Duration = Duration::from_mins(5);
 
-/// What a challenge is for.
+/// Whether a WebAuthn challenge is for a login, or for registering a passkey of this account.
 #[derive(Clone, Copy)]
 pub(super) enum Purpose {
     Login,

@@ -157,7 +157,7 @@ fn parse_key(algorithm: i32, key: &[u8]) -> Result<ParsedPublicKey, Refusal> {
     ParsedPublicKey::new(algorithm, key).map_err(|_| "the public key does not fit its algorithm")
 }
 
-/// A new credential, of which all but the challenge is checked.
+/// A newly registered passkey from the browser. It has passed all checks except that of the challenge.
 pub(super) struct Registration {
     pub(super) id: Vec<u8>,
     pub(super) challenge: Vec<u8>,

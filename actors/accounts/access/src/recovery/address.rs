@@ -59,8 +59,8 @@ pub async fn propose(
     directory::require_level(context, directory::SELF_SERVICE_FORMAT_LEVEL).await?;
     let mut state = RecoveryState::read(context, account).await?;
 
-    // The address is bound to the password and the role that were just read, so the caller's rights must hold for that password and
-    // role.
+    // The recovery address will be bound to the account's password and role as they were just read. So check again that the caller's
+    // token or session is still valid.
     if let Some(credential) = &call.caller.credential {
         if !is_valid(
             &*current_snapshot(context).await?,

@@ -15,7 +15,7 @@ pub fn name_of_setter(account: AccountId, to: &RecoveryAddress) -> String {
     provenance_name(account, "recovery", fingerprint)
 }
 
-/// The credential on which an address depends, if any. Blocks.
+/// The credential that has set a recovery address, if there is one. The address works only while that credential is valid. Blocks.
 ///
 /// # Errors
 /// Fails when the store cannot be read.
@@ -29,7 +29,8 @@ pub fn setter_of(
         return Ok(Some(recorded.credential));
     }
 
-    // Earlier versions recorded only the administrator's account, so the credential is assumed to have that account's first epoch.
+    // Earlier versions recorded only the administrator's account. Assume the first credential epoch, which means that `account secure`
+    // has never run on that account.
     let administrator = to.set_by.filter(|setter| *setter != account);
     Ok(administrator.map(|administrator| CredentialRef {
         account: Some(administrator),

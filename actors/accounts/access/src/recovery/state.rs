@@ -114,7 +114,8 @@ impl RecoveryState {
         let of_tenant = context.of_tenant(Some(account.tenant));
 
         let reading = context.read(move |store| {
-            // The account is read again, because the digest must cover the very records that are checked.
+            // Read the account again from this snapshot, because the digest that detects concurrent changes must cover the same records
+            // as the checks.
             let view = store.snapshot();
             account.record =
                 read::directory::account(&view, account.tenant, account.id)?.ok_or_else(conflict)?;
@@ -270,7 +271,7 @@ impl RecoveryState {
 
     pub(super) fn is_live(&self, link: &MailedLink) -> bool {
         let clock = &self.context.clock;
-        // No mailed link lasts longer than a confirmation.
+        // No mailed link lasts longer than `CONFIRMATION_LIFETIME`, so a link that expires even later was made while the clock was ahead.
         let is_in_time =
             clock.timestamp() < link.expires && !is_postdated(link.expires - CONFIRMATION_LIFETIME, clock);
         is_in_time && link.password == self.password_digest()

@@ -20,7 +20,8 @@ use crate::{
 /// The most early cancellations (of meetings that were never in the calendar) that an account remembers from one sender.
 const MAX_EARLY_CANCELLATIONS: usize = 500;
 
-/// Whether the record holds only an early cancellation, and that names another ORGANIZER than the message.
+/// Whether the meeting's record holds only a cancellation that came before any invitation, and that cancellation names another ORGANIZER
+/// than `message` does.
 fn is_of_other_organizer(meeting: &Meeting, message: &Component) -> bool {
     let named = itip::organizer(message).and_then(Property::address);
     let earlier = meeting.history.received.as_ref();
@@ -28,7 +29,8 @@ fn is_of_other_organizer(meeting: &Meeting, message: &Component) -> bool {
 }
 
 impl User {
-    /// Why a sender may not bring back a meeting that the user has deleted. Every attendee knows its UID. Blocks.
+    /// Why a message from this sender may not bring back a meeting that the user has deleted; `None` if it may. The meeting's UID proves
+    /// nothing, because every attendee knows it. Blocks.
     pub(super) fn obstacle_of_deleted(
         &self,
         reader: &Reader<'_>,
@@ -48,8 +50,8 @@ impl User {
         Ok((!has_say).then_some(Obstacle::OtherSender))
     }
 
-    /// Notes an organizer's cancellation of a whole meeting that no calendar has, so that neither a late invitation nor the user's
-    /// Undo brings the meeting to life. Blocks.
+    /// Records an organizer's cancellation of a whole meeting that no calendar has, so that neither a late invitation nor the user's Undo
+    /// brings the meeting to life. Blocks.
     pub(super) fn remember_cancellation(
         &self,
         reader: &Reader<'_>,
@@ -146,7 +148,8 @@ impl User {
         Ok(self.is_or_acts_for(reader, sender, &organizer)? && self.knows(reader, sender)?)
     }
 
-    /// The command that counts a cancellation for as long as its record lasts. `None` if its sender has reached the limit. Blocks.
+    /// The command that counts an early cancellation (one that came before its invitation) towards its sender's limit, for as long as its
+    /// record is kept. `None` if the sender has reached the limit. Blocks.
     fn count_early_cancellation(
         &self,
         reader: &Reader<'_>,

@@ -30,38 +30,39 @@ pub struct Rsvp {
     pub sending: Sending,
 }
 
-/// An event after an answer.
+/// The result of answering an invitation: the stored event, and whether a reply was queued.
 #[non_exhaustive]
 pub struct Answered {
     /// The calendar that holds the event.
     pub collection: Collection,
     /// The event as it is stored after the answer.
     pub item: Item,
-    /// Whether a reply is in the queue. There is none for a past event, an unchanged answer, or an organizer who gets no mail.
+    /// Whether a reply is in the queue. No reply is sent for a past event, an unchanged answer, or an organizer who gets no mail.
     pub is_sent: bool,
 }
 
 /// The event or scheduling message that a user responds to.
 pub(super) struct Answerable {
     pub(super) stored: Option<StoredEvent>,
-    /// The newest version.
+    /// The newest version of the event's iCalendar data.
     pub(super) calendar: Component,
-    /// Stored with the event, such as who may send its updates.
+    /// The properties to store with the event, such as who may send its updates.
     pub(super) properties: Properties,
     /// False for a cancellation or a reply, which is only stored.
     pub(super) is_invitation: bool,
-    /// The instance, if a mail is about only one.
+    /// The RECURRENCE-ID, if the mail is about only one instance of a series.
     pub(super) instance: Option<i64>,
     pub(super) news: MeetingNews,
 }
 
 impl User {
-    /// The same as [`Self::respond`], but returns only the event. Kept for compatibility.
+    /// Answers an event like [`Self::respond`], but returns only the event. Kept for compatibility.
     pub async fn answer(&self, collection: &Collection, name: &str, rsvp: Rsvp) -> Result<Item> {
         Ok(self.respond(collection, name, rsvp).await?.item)
     }
 
-    /// The same as [`Self::respond_to_mail`], but returns only the calendar and the event. Kept for compatibility.
+    /// Answers the invitation in a mail like [`Self::respond_to_mail`], but returns only the calendar and the event. Kept for
+    /// compatibility.
     pub async fn answer_mail(&self, part: &CalendarPart, rsvp: Rsvp) -> Result<(Collection, Item)> {
         let answered = self.respond_to_mail(part, rsvp).await?;
         Ok((answered.collection, answered.item))
@@ -72,7 +73,7 @@ impl User {
         self.respond_proposing(collection, name, rsvp, None).await
     }
 
-    /// The same as [`Self::respond`], and proposes another time for the event or the instance if one is given.
+    /// Answers an event like [`Self::respond`], and proposes another time for the event or the instance if one is given.
     pub async fn respond_proposing(
         &self,
         collection: &Collection,
@@ -99,14 +100,14 @@ impl User {
         .await
     }
 
-    /// Answers the invitation in a mail, and enters it if the calendar lacks it or has an older version. A cancellation or a
-    /// reply is only entered. The user counts as [not warned](Consent::Unwarned).
+    /// Answers the invitation in a mail, and stores its event if the calendar lacks the event or has an older version. A cancellation or
+    /// a reply is only applied to the calendar. The user counts as [not warned](Consent::Unwarned).
     pub async fn respond_to_mail(&self, part: &CalendarPart, rsvp: Rsvp) -> Result<Answered> {
         self.respond_to_mail_proposing(part, rsvp, None, Consent::Unwarned)
             .await
     }
 
-    /// The same as [`Self::respond_to_mail`], and proposes another time if one is given.
+    /// Answers the invitation in a mail like [`Self::respond_to_mail`], and proposes another time if one is given.
     pub async fn respond_to_mail_proposing(
         &self,
         part: &CalendarPart,

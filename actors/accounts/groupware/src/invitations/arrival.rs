@@ -171,7 +171,8 @@ impl User {
         })
     }
 
-    /// What to commit with a mail that [`Self::calendar_effect`] has refused.
+    /// The commands that remember a cancellation, or the sender of an invitation, after [`Self::calendar_effect`] has refused to apply
+    /// the mail to the calendar.
     pub async fn not_entered(&self, ProvenPart { part, from }: ProvenPart) -> Result<Vec<Command>> {
         let user = self.clone();
         self.read(move |reader| match part.method {
@@ -279,7 +280,7 @@ impl User {
         let (mut booking, mut drafts) = (None, Vec::new());
         let is_cancelled = calendar.entries().all(|it| it.is("STATUS", "CANCELLED"));
         if let Some(room) = room.filter(|_| part.method == Method::Request && !is_cancelled) {
-            // The answer goes to the organizer, who need not be the sender.
+            // Check the organizer as well as the sender, because the room's reply goes to the organizer.
             if !self.is_colleague(&from) || !organizer.is_some_and(|it| self.is_colleague(&it)) {
                 return Err(GroupwareError::Forbidden(
                     "only users of its tenant can book a room or resource",
@@ -309,7 +310,8 @@ impl User {
         // Many small domains have aligned SPF or DKIM, and no DMARC record.
         let is_aligned =
             Report::of_fields(&message.screening.fields).is_some_and(|report| report.is_author_proven);
-        // Without the built-in signals there is no report. A redirect has no fields, and its script may have edited From.
+        // Without the built-in spam signals there is no report on alignment, so also accept a proven return path that equals From. Mail
+        // that a Sieve script has redirected has no screening fields and does not count, because the script may have edited From.
         let is_return_path = !message.screening.fields.is_empty()
             && matches!(&message.reverse_path, ReversePath::Address(it) if it.lookup_key() == from.lookup_key());
         message.screening.is_author_proven

@@ -31,13 +31,13 @@ pub(super) const TRUSTED: &str = "trusted";
 /// send updates.
 pub(super) const PLANNED_IN: &str = "planned-in";
 
-/// How long the sender of an invitation that was not entered is remembered.
+/// How long the sender of an invitation that was not added to the calendar is remembered.
 const REMEMBERED: Duration = Duration::from_hours(400 * 24);
 /// The most senders of invitations that an account remembers, not counting senders that dispute another sender of the same invitation.
 const MAX_REMEMBERED: usize = 2000;
 
 impl User {
-    /// Whether a sender who is not the [author](itip::author) of a message speaks for that person. Blocks.
+    /// Whether a sender who is not the [author](itip::author) of a message may send the message on that author's behalf. Blocks.
     pub(super) fn speaks_for(
         &self,
         reader: &Reader<'_>,
@@ -79,8 +79,9 @@ impl User {
         Ok(is_agent || self.other_address(reader, sender, [author])?.is_some())
     }
 
-    /// Outlook answers with the main address of its user, also where an alias was invited. This puts the invited address into
-    /// such a reply, and leaves only the recorded recipient of an invitation among the user's addresses in it. Blocks.
+    /// Returns the message with the user's addresses normalised. A reply gets the address that was invited, because Outlook answers with
+    /// its user's main address even if an alias was invited. An invitation keeps, of the user's addresses, only the one that it was
+    /// delivered to. Blocks.
     pub(super) fn as_invited(
         &self,
         reader: &Reader<'_>,
@@ -133,7 +134,8 @@ impl User {
         Ok(properties)
     }
 
-    /// An attendee or a colleague who passes an invitation on gains no say in it.
+    /// Whether the sender is an attendee or a colleague, who may merely have forwarded the invitation and so gains no right to update the
+    /// event.
     fn is_forwarder(&self, sender: &EmailAddress, event: &Component) -> bool {
         self.is_colleague(sender) || is_attendee(sender, event)
     }
@@ -158,7 +160,8 @@ impl User {
             return Ok(false);
         };
 
-        // After a cancellation the original is gone.
+        // After a cancellation the organizer's copy no longer exists, so fall back to the shared calendar that the attendee's copy has
+        // recorded.
         let is_gone = Method::of(message) == Method::Cancel && self.original(reader, message)?.is_none();
         let current = self.planning_calendar(reader, message)?;
         let recorded = stored.and_then(|it| it.property(PLANNED_IN)).filter(|_| is_gone);
@@ -223,7 +226,8 @@ impl User {
 
         let prefix = self.invitation_prefix(message);
         let is_wanted = match self.remembered(reader, &prefix, 2)?.len() {
-            // The first sender after a deletion is not the one whose invitation the user's Undo brings back.
+            // Do not remember the first sender after the user has deleted the meeting: Undo would bring back an earlier invitation, which
+            // that sender has not sent.
             0 if self.meeting_without_copy(reader, message)?.was_in_calendar() => false,
             0 => {
                 self.remembered(reader, &self.invitations_prefix(), MAX_REMEMBERED)?

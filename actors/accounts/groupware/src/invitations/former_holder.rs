@@ -1,4 +1,4 @@
-//! The next holder of an address inherits no meeting of a renamed or deleted account.
+//! Keeps an account that gets the address of a renamed or deleted account from inheriting that account's meetings.
 //!
 //! Other servers do not learn of the change. They go on writing to the former address, which another account may have now.
 
@@ -20,8 +20,8 @@ use crate::{
 };
 
 impl User {
-    /// The renamed account whose meeting a message is about, if it has reached this user only as the next holder of the address.
-    /// Fails if the meeting is that of a deleted account. Blocks.
+    /// The renamed account whose meeting a message is about, if the message has reached this user only because the user now has that
+    /// account's former address. Fails if the meeting is that of a deleted account. Blocks.
     pub(super) fn former_holder(
         &self,
         reader: &Reader<'_>,
@@ -48,7 +48,8 @@ impl User {
                     None => user.meeting_without_copy(&as_former, message)?,
                 };
 
-                // A user who has accepted the message has a copy, and gets its updates from then on.
+                // If this user has accepted the meeting, the user has a copy of their own, and updates go to that copy instead of the
+                // former holder's.
                 if meeting.has_former_address(&address) && self.stored_event(reader, message)?.is_none() {
                     return Ok(Some(user));
                 }
@@ -90,7 +91,8 @@ impl User {
         Ok(false)
     }
 
-    /// Whether a message is from, or in the name of, somebody who has got the address of a deleted account in its meeting. Blocks.
+    /// Whether a message's sender or author uses an address that belonged to a deleted account in this meeting, and belongs to somebody
+    /// else now. Blocks.
     pub(super) fn is_from_next_holder(
         &self,
         reader: &Reader<'_>,
@@ -106,8 +108,8 @@ impl User {
         Ok(meeting.has_next_holder(from) || author.is_some_and(|author| meeting.has_next_holder(&author)))
     }
 
-    /// Whether the user, who organizes `original`, or the holder of an attendee's `copy` is in that meeting only by the address of a
-    /// deleted account. Blocks.
+    /// Whether the user, who organizes `original`, or the owner of the attendee's `copy` is in the meeting only through an address that
+    /// was taken over from a deleted account. Blocks.
     pub(super) fn involves_next_holder(
         &self,
         reader: &Reader<'_>,

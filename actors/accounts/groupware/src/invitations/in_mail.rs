@@ -1,4 +1,4 @@
-//! A user looks at a mail about an event: whether the calendar has it, and what entering or answering it changes.
+//! Compares a scheduling mail that the user opens with the calendar, and works out what applying or answering that mail changes.
 
 use calendar::{
     Component, Zones,
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{GroupwareError, Properties, Reader, Result, User, retry, scheduling::Scheduling};
 
-/// How a mail relates to the calendar.
+/// Whether the changes in a scheduling mail have been applied to the user's calendar.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MailStanding {
@@ -45,7 +45,7 @@ pub struct MailReview {
 }
 
 impl User {
-    /// Like [`Self::review`], but returns only the standing. Kept for compatibility.
+    /// Like [`Self::review`], but returns only whether the mail has been applied to the calendar. Kept for compatibility.
     pub fn standing(&self, reader: &Reader<'_>, part: &CalendarPart) -> Result<MailStanding> {
         Ok(self.review(reader, part)?.standing)
     }
@@ -79,8 +79,8 @@ impl User {
         })
     }
 
-    /// Enters a mail, whoever has sent it, and even if it is not newer. The sender of an invitation, an update or a cancellation
-    /// may update this event from now on.
+    /// Applies a scheduling mail to the calendar, whoever has sent it, and even if it is not newer. The sender of an invitation, an
+    /// update or a cancellation may update this event from now on.
     pub async fn enter_mail(&self, part: &CalendarPart) -> Result<()> {
         let entered = retry(|| async {
             let user = self.clone();
@@ -102,7 +102,8 @@ impl User {
         Ok(())
     }
 
-    /// The event after "Update my calendar"; `None` if the calendar already matches the mail.
+    /// The event as it will be after the user has chosen "Update my calendar" for a mail; `None` if the calendar already matches the
+    /// mail.
     fn confirmed(&self, reader: &Reader<'_>, part: &CalendarPart) -> Result<Option<Answerable>> {
         let part = &self.counter_as_reply(reader, part)?;
         let Some(stored) = self.stored_event(reader, &part.calendar)? else {
@@ -153,7 +154,7 @@ impl User {
         };
         self.check_recipient(&stored, &part.calendar)?;
 
-        // From may be forged, so it is not enough to hand the meeting to another organizer.
+        // The From address may be forged, so a mail that names another organizer is not applied here.
         let message = self.as_invited(reader, &part.calendar, Some(&stored))?;
         if !names_other_organizer(&stored, &message)
             && let Ok(calendar) = ruling(self.receive_unproven(reader, &stored, part))?
@@ -161,7 +162,8 @@ impl User {
             return Ok(answerable(Some(stored), calendar, part));
         }
 
-        // A mail with the right time, such as an earlier or a forwarded one, is answered without being entered.
+        // If the mail has the stored event's time, as an earlier or a forwarded mail may, answer the stored event without applying the
+        // mail.
         let obstacle = self.obstacle(reader, &stored, part)?;
         let needs_entering =
             |obstacle: &Obstacle| *obstacle == Obstacle::NotInvited || !is_current(&stored, part);

@@ -47,7 +47,7 @@ pub enum Obstacle {
 }
 
 impl Obstacle {
-    /// Whether the user can enter the mail all the same.
+    /// Whether the user can apply the mail to the calendar despite this obstacle.
     pub fn can_be_overruled(&self) -> bool {
         !matches!(
             self,
@@ -94,8 +94,8 @@ pub(super) fn names_other_organizer(stored: &StoredEvent, message: &Component) -
         && address(&stored.calendar) != address(message)
 }
 
-/// Whether the organizer's invitation to a series lacks changes of instances that a sender whom the user has confirmed may have
-/// made. Such an invitation does not count as entered, so that a user who was fooled can go back to it.
+/// Whether the stored series has changed instances that the organizer's invitation lacks, and that may come from another sender whom the
+/// user has trusted. The invitation then counts as not yet applied, so that a user who was fooled can go back to it.
 fn has_instances_of_other_sender(stored: &StoredEvent, part: &CalendarPart) -> bool {
     let Some((from, organizer)) = part.from.as_ref().zip(organizer_of(&stored.calendar)) else {
         return false;

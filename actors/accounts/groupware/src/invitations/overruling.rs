@@ -95,13 +95,13 @@ impl User {
         if split_series(&mut shortened, from, "")?.is_none() {
             return Err(GroupwareError::Forbidden("the series has no such instance"));
         }
-        // The exclusion shows later that this cancellation has been entered.
+        // Also exclude the first cancelled instance explicitly. The exclusion shows later that this cancellation has been applied.
         exclude_instance(&mut shortened, &zones, from);
         Ok(shortened)
     }
 
-    /// Whether answering a mail may also enter it without a warning: the mail is newer, and neither its sender nor its organizer is a
-    /// stranger. Blocks.
+    /// Whether answering a mail may also apply it to the calendar without a warning: the mail is newer, and neither its sender nor its
+    /// organizer is a stranger. Blocks.
     pub(super) fn needs_no_warning(
         &self,
         reader: &Reader<'_>,
@@ -161,7 +161,8 @@ pub(super) fn trust_sender(event: &mut Answerable, part: &CalendarPart, obstacle
         .properties
         .insert(TRUSTED.to_owned(), relay.unwrap_or_default());
 
-    // A proven organizer may also hand the meeting over, which the confirmation of a mere update does not cover.
+    // A proven organizer can hand the meeting over to somebody else. So the sender becomes one only if the user has confirmed a new
+    // organizer, and not a mere update.
     if *obstacle == Obstacle::NewOrganizer {
         dismiss_former_organizers(event);
         event.news.organizer.clone_from(&part.from);

@@ -33,7 +33,8 @@ impl User {
         })
     }
 
-    /// What has become of the proposal in a mail; `None` if it has none that the user could accept. Blocks.
+    /// What has become of the other time that a mail (a COUNTER) proposes for a meeting. `None` if the mail has no proposal that the user
+    /// could accept. Blocks.
     pub fn proposal_state(&self, reader: &Reader<'_>, part: &CalendarPart) -> Result<Option<ProposalState>> {
         if part.method != Method::Counter {
             return Ok(None);
@@ -60,7 +61,7 @@ impl User {
                 .rule(|owner| itip::proposal_state(&stored.calendar, &part.calendar, &proposer, owner));
 
             scheduling.rule(|owner| itip::accept_proposal(&mut stored.calendar, &part.calendar, owner))?;
-            // A proposal that fits the meeting lacks a state only if its author is not invited.
+            // The proposal fits the meeting, so a missing state can only mean that its author is not invited.
             if state.is_none() {
                 return Err(GroupwareError::Forbidden("the proposal is not from an attendee"));
             }

@@ -39,7 +39,8 @@ impl User {
             return self.receive_decline(reader, stored, message, from);
         }
 
-        // An organizer can hand the meeting over. A relay cannot, because strangers may send through it too.
+        // A proven organizer can hand the meeting over to a new organizer. A relay that sends for the organizer cannot, because strangers
+        // may send through it too.
         let is_handed_over = stored.is_some_and(|stored| {
             names_other_organizer(stored, message)
                 && stored.meeting.has_organizer(from)
@@ -103,7 +104,7 @@ impl User {
                 ));
             }
             if self.is_invited_indirectly(stored, &message) {
-                // An update that leaves out the user must not bring in another of the user's addresses.
+                // An update that does not list the user must not add another of the user's addresses to the event.
                 let scheduling = Scheduling::new(self, self.account);
                 let own = self
                     .groupware

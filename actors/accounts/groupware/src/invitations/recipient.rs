@@ -12,13 +12,13 @@ use message::{EmailAddress, delivery::DeliveredTo, mask};
 use super::{authors::address_of, receiving::organizer_of, stored::StoredEvent};
 use crate::{GroupwareError, Reader, Result, User, scheduling::Scheduling};
 
-/// Properties of a message's VCALENDAR that carry the recorded recipient, because `CalendarPart` is released and cannot get a
-/// field. They are never stored or sent: the rules of scheduling take only entries and time zones out of a message.
+/// Properties of a message's VCALENDAR that carry the address to which the mail was delivered, because `CalendarPart` is released and
+/// cannot get a field. They are never stored or sent: the rules of scheduling take only entries and time zones out of a message.
 const MASK: &str = "X-ANGARIUM-MASK";
 const RECIPIENT: &str = "X-ANGARIUM-RECIPIENT";
 
-/// Notes the recipient in a message, in place of whatever its sender has written there. No calendar has a connected account's address,
-/// so such a message counts as one without a recorded recipient.
+/// Records in a scheduling message the address to which its mail was delivered, replacing any value that the sender has put there.
+/// Nothing is recorded for the address of a connected account (at another provider), because no calendar has such an address.
 pub(super) fn record(message: &mut Component, delivered_to: Option<&DeliveredTo>) {
     message.remove(MASK);
     message.remove(RECIPIENT);
@@ -36,13 +36,13 @@ fn recorded(message: &Component) -> Option<DeliveredTo> {
         .or_else(|| address(RECIPIENT).map(DeliveredTo::Address))
 }
 
-/// The lookup key of the mask that an address stands for.
+/// The lookup key of a masked (disposable) address, without any `+tag`. `None` for other addresses.
 fn mask_key(address: &EmailAddress) -> Option<String> {
     mask::untagged(address).map(|mask| mask.lookup_key())
 }
 
 impl User {
-    /// The address as which the user answers a message. Blocks.
+    /// The address from which the user replies to a scheduling message. Blocks.
     pub(super) fn answering_address(&self, reader: &Reader<'_>, message: &Component) -> Result<EmailAddress> {
         let directory = self.groupware.directory.snapshot();
         let own = directory.address(self.account).ok_or(GroupwareError::NotFound)?;
@@ -63,7 +63,8 @@ impl User {
         }
     }
 
-    /// Leaves only the address that an invitation or a cancellation came to among the user's addresses in it. Blocks.
+    /// Removes the user's other addresses from the attendees of an invitation or a cancellation, leaving the address to which it was
+    /// delivered. Blocks.
     pub(super) fn keep_recorded_attendee(&self, reader: &Reader<'_>, message: &mut Component) -> Result<()> {
         let Some(delivered_to) = recorded(message) else {
             return Ok(());
@@ -76,8 +77,9 @@ impl User {
         let recipient = self.answering_address(reader, message)?;
         let is_main = self.groupware.directory.snapshot().address(self.account) == Some(&recipient);
 
-        // A colleague or another server may have passed on the invitation of an alias, whose organizer takes an answer only from
-        // that alias. The main address hides nothing from a sender who has written to it.
+        // If the mail came to the main address, keep the user's aliases: a colleague or another server may have passed on an alias's
+        // invitation, whose organizer accepts a reply only from that alias. That reveals nothing, because the sender knows the main
+        // address already.
         let stays = |address: &EmailAddress| match mask_key(address) {
             Some(mask) => mask == recipient.lookup_key(),
             None => is_main || address.lookup_key() == recipient.lookup_key(),
@@ -97,8 +99,8 @@ impl User {
         Ok(())
     }
 
-    /// Refuses a message about a meeting that the user has under another address, if one of the two is a mask. Its effect would
-    /// show the sender that both addresses have one calendar.
+    /// Refuses a message about a meeting that the user has under another address, if one of the two is a masked (disposable) address.
+    /// Applying the message would show the sender that both addresses have one calendar.
     pub(super) fn check_recipient(&self, stored: &StoredEvent, message: &Component) -> Result<()> {
         let Some(delivered_to) = recorded(message) else {
             return Ok(());

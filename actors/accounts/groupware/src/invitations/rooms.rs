@@ -32,7 +32,8 @@ impl Groupware {
         if self.user(account)?.tenant != tenant {
             return Err(GroupwareError::NotFound);
         }
-        // The counter starts from the time, so that a booking that has read an earlier record is rejected.
+        // Start the booking counter from the current time, so that a concurrent booking that has read an earlier record of the room is
+        // rejected.
         let bookings = self.node.clock.timestamp().as_millis() << 16;
         let record = kind.map(|kind| Bookable { kind, bookings });
         Ok(self
@@ -103,7 +104,8 @@ impl User {
             .collect())
     }
 
-    /// A command that fails if another booking was made since the record was read.
+    /// The command that increments a room's booking counter. The command fails if another booking was made since the room's record was
+    /// read.
     pub(super) fn count_booking(&self, read: &Bookable) -> Result<Command> {
         let next = Bookable {
             bookings: read.bookings.wrapping_add(1),

@@ -18,7 +18,7 @@ pub(super) struct StoredEvent {
     pub(super) meeting: Meeting,
 }
 
-/// What a new version of an event adds to the record of its meeting.
+/// What a new version of an event adds to the meeting's record, in which the account remembers received revisions and proven organizers.
 #[derive(Default)]
 pub(super) struct MeetingNews {
     /// The message that the version comes from. A message that has changed nothing is ignored.

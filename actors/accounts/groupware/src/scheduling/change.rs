@@ -21,7 +21,7 @@ struct EventChange {
     new: Option<Bytes>,
     /// The UID of the series from which the server has split off the new item.
     split_from: Option<String>,
-    /// Whether the client may not have seen the latest answers.
+    /// Whether the attendees' latest answers must be merged in, because the client may not have seen them.
     merges: bool,
     sends: bool,
 }
@@ -124,7 +124,8 @@ impl EventChange {
         Ok(scheduled)
     }
 
-    /// The record of the meeting. The old version, if there is one, gets the present addresses.
+    /// Reads the holder's record of the meeting. Former addresses of renamed accounts in the `old` version are replaced by the present
+    /// ones.
     fn meeting(
         &self,
         reader: &Reader<'_>,
@@ -164,7 +165,7 @@ impl EventChange {
         Ok(None)
     }
 
-    /// Completes the new version, writes the mail about the change, and notes that in the record.
+    /// Completes the new version of the event, drafts the scheduling mail about the change, and updates the meeting's record accordingly.
     fn apply_rules(
         &self,
         reader: &Reader<'_>,
@@ -196,7 +197,7 @@ impl EventChange {
         Ok(scheduled)
     }
 
-    /// The account for which the event is scheduled. `others` are its copies in other calendars.
+    /// The account that sends and receives the event's invitations and replies. `others` are the event's copies in other calendars.
     fn holder(
         &self,
         others: &[(Collection, Item)],
@@ -277,7 +278,8 @@ fn recurring_master(event: &Component) -> Option<&Component> {
     event.master().filter(|master| master.get("RRULE").is_some())
 }
 
-/// A client's version with the present addresses of renamed accounts, and with instances named as in [`readable`].
+/// Returns the event that a client has written, with the present addresses of renamed accounts, and with RECURRENCE-IDs corrected as in
+/// [`readable`].
 fn followed(meeting: &Meeting, written: Option<&Component>) -> Option<Component> {
     let mut event = written?.clone();
     meeting.follow(&mut event);

@@ -24,7 +24,7 @@ impl Collection {
             .unwrap_or(self.owner())
     }
 
-    /// The value of [`PLANNER`].
+    /// The value of the property [`PLANNER`] that says that `account` has planned an event in this calendar.
     pub(crate) fn planner_mark(&self, account: AccountId) -> String {
         format!("{} {account}", self.id())
     }

@@ -35,7 +35,7 @@ pub(crate) struct MailDraft {
     sender: EmailAddress,
     recipients: Vec<Routed>,
     pub(super) text: Vec<u8>,
-    /// Set if the message is from a masked address.
+    /// The rules that hide the user's real name and addresses. Set if the message is from a masked (disposable) address.
     pub(super) masking: Option<Masking>,
     protocol: &'static str,
 }

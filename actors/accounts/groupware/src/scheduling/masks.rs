@@ -36,7 +36,7 @@ const REPLY_PROPERTIES: [&str; 14] = [
 const ANSWER_PARAMETERS: [&str; 3] = ["PARTSTAT", "DELEGATED-TO", COMMENT_PARAMETER];
 
 impl Scheduling<'_> {
-    /// The owner's mask among the attendees of an event. May block.
+    /// The owner's masked (disposable) address among the attendees of an event, if there is one. May block.
     pub(super) fn invited_mask(&self, event: &Component) -> Option<String> {
         attendees(event).filter_map(Property::address).find(|address| {
             EmailAddress::parse_utf8(address).is_ok_and(|it| self.user.is_mask_of(self.owner, &it))
@@ -115,7 +115,7 @@ impl Scheduling<'_> {
         }
     }
 
-    /// The author of a message, if that is a masked address.
+    /// The From address of a scheduling message, if it is a masked (disposable) address.
     pub(super) fn mask_of(&self, message: &ItipMessage) -> Option<EmailAddress> {
         let from = EmailAddress::parse_utf8(&message.from).ok()?;
         self.directory.tenant_of_mask(&from).map(|_| from)
@@ -155,7 +155,8 @@ impl Scheduling<'_> {
             if is_reply {
                 reduce_reply(entry, &masking);
             }
-            // The user can make up a meeting, and would then write any text to its organizer.
+            // If sending from masked addresses is turned off, remove the texts. Otherwise the user could make up a meeting, and so send
+            // any text to its organizer.
             if is_turned_off {
                 remove_texts(entry);
             }
@@ -170,7 +171,8 @@ impl Scheduling<'_> {
     }
 }
 
-/// Leaves only the answer beside the mask. Programs put the owner's name and real address into other parameters.
+/// Keeps only the parameters of the answer in the ATTENDEE line of the masked address. Programs put the owner's name and real address
+/// into other parameters.
 fn remove_name(entry: &mut Component, mask: &str, masking: &Masking) {
     for line in &mut entry.properties {
         if matches!(line.name(), "ATTENDEE" | "ORGANIZER") && line.address().as_deref() == Some(mask) {
@@ -212,7 +214,7 @@ fn remove_texts(entry: &mut Component) {
 }
 
 impl User {
-    /// Whether an address is a mask of an account. Blocks, but only for an address with the form of a mask.
+    /// Whether an address is a masked (disposable) address of an account. Blocks, but only for an address with the form of a mask.
     ///
     /// If the store cannot be read, the answer is yes, because the account would otherwise join the event under its real address.
     /// The owner is checked again before any mail is sent.

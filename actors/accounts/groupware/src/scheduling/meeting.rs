@@ -103,8 +103,8 @@ impl Meeting {
         Ok(record.and_then(|record| history_of(&record).replied_at))
     }
 
-    /// Whether the record expects a calendar to have the meeting, because the last copy was not deleted individually. If no calendar
-    /// has the meeting, it was deleted with its calendar, and nobody was told.
+    /// Whether the meeting's record says that a calendar should still have the meeting, because the user has not deleted it. If no
+    /// calendar has the meeting then, it was deleted together with its calendar, and nobody was told.
     pub(crate) fn expects_copy(&self) -> bool {
         self.saved.as_ref().is_some_and(|record| !record.is_deleted)
     }
@@ -175,8 +175,8 @@ impl Meeting {
         }
     }
 
-    /// Prepares for a new copy. Anybody can reuse a UID, so the organizers of a deleted meeting get no update rights in another
-    /// organizer's meeting.
+    /// Prepares the record for a newly stored copy of the meeting. Anybody can reuse a UID, so the organizers of a deleted meeting get no
+    /// update rights in another organizer's meeting.
     pub(crate) fn begin(&mut self, copy: &Component) {
         if organizer_address(copy).is_none_or(|address| !self.organizers.contains(&address)) {
             self.organizers.clear();
@@ -238,7 +238,8 @@ impl Meeting {
         Ok(Some(Command::Save(save)))
     }
 
-    /// The ORGANIZER of a copy in the calendar has been proven, or the user has vouched for it.
+    /// Records the ORGANIZER of a stored copy as a proven organizer: the copy is in the calendar only if that sender was authenticated,
+    /// or the user has vouched for it.
     fn prove_organizer_of(&mut self, copy: &Component) {
         if let Some(address) = organizer_address(copy).filter(|it| !self.scheduling().owns(it)) {
             self.prove(address);

@@ -23,10 +23,11 @@ use crate::{Result, User};
 /// The most addresses in one meeting's record: enough for the largest meeting, with a former address for each person.
 const MAX_PEOPLE: usize = 2 * MAX_ATTENDEES + 20;
 
-/// The bits that are set in every [`restoration_mark`]. Other ids have the high bits of a counter in this position.
+/// The bits that mark the id of an account as restored from a backup (see [`restoration_mark`]). Other ids have the high bits of a
+/// counter in this position.
 const RESTORED: u64 = 0xff << 56;
 
-/// The accounts of one tenant in one meeting. Addresses are those of [`Property::address`].
+/// Maps the addresses in one meeting to the accounts of one tenant. Addresses have the form that [`Property::address`] returns.
 #[derive(Clone)]
 pub(super) struct People {
     directory: Arc<DirectorySnapshot>,
@@ -119,8 +120,8 @@ impl People {
         Ok(())
     }
 
-    /// Notes the accounts of the addresses that the stored copy will have. An account's former addresses are kept while it takes
-    /// part, because stale clients and other servers still use them. The address of a deleted account stands for that
+    /// Records which account stands behind each of the addresses that the stored copy will have. An account's former addresses are kept
+    /// while it takes part, because stale clients and other servers still use them. The address of a deleted account stands for that
     /// account until it is taken out of the meeting. Blocks.
     pub(super) fn renew(&mut self, view: &View, addresses: &BTreeSet<String>) -> Result<()> {
         let vacated = BTreeSet::from_iter(addresses.iter().filter(|address| self.is_vacated(address)));
@@ -153,7 +154,7 @@ impl People {
             return false;
         }
 
-        // Somebody who takes part anyway may have been renamed to this address.
+        // The address is not vacant if another participant of the meeting has been renamed to it.
         let mut others = self
             .by_address
             .values()
@@ -183,7 +184,7 @@ impl People {
         (holder != Some(account) && present != address).then_some(present)
     }
 
-    /// Gives the renamed accounts in the stored copy their present addresses, and notes the addresses that it had.
+    /// Gives the renamed accounts in the stored copy their present addresses, and remembers the addresses that the copy had before.
     pub(super) fn follow_stored(&mut self, copy: &mut Component) {
         let written = addresses(copy);
         self.follow(copy);
@@ -276,7 +277,7 @@ pub fn restoration_mark(in_backup: AccountId) -> u64 {
 /// Whether `account restore` has made an account for the person who had the `earlier` one.
 #[must_use]
 pub fn is_restoration_of(account: AccountId, earlier: AccountId) -> bool {
-    // The marks of earlier releases lack the bits of `RESTORED`.
+    // Accounts that earlier releases have restored lack the bits of `RESTORED` in their ids, so set those bits before comparing.
     (account.id().tail() | RESTORED) == restoration_mark(earlier)
 }
 

@@ -16,7 +16,7 @@ const STEP_BYTES: usize = 1 << 20;
 #[derive(Default)]
 struct Differences {
     removals: Vec<Command>,
-    /// The name, the new data, and the item that it replaces.
+    /// The events to write, each with its item name, its new data, and the item that it replaces.
     writes: Vec<(String, Bytes, Option<Item>)>,
 }
 

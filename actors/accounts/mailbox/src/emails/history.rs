@@ -31,13 +31,14 @@ pub struct EmailHistory<'e> {
     events: Vec<CopyEvent>,
     /// The expunged copies with the moment of their removal, sorted by thread and id.
     expunged: Vec<(CopyLife, Moment)>,
-    /// When copies had `\Deleted`, by mailbox and UID, apart from the time since their last change.
+    /// The periods in which copies were hidden from JMAP by `\Deleted`, by mailbox and UID. A period since a copy's last change is not
+    /// included.
     hidden: HashMap<(u16, u32), Vec<Range<Moment>>>,
     /// For each mailbox, when the oldest message that it still has was appended.
     oldest: Vec<Moment>,
     /// The thread merges as they were at the state from which the history starts.
     merged: Arc<MergedThreads>,
-    /// All copies, also expunged ones, in the threads that merges have changed since.
+    /// All copies of emails, also expunged ones, in the threads that were changed by a merge since the client's state.
     regrouped: Vec<CopyLife>,
 }
 
@@ -113,7 +114,8 @@ impl Emails {
         history.read_rows();
         history.expunged.sort_unstable();
         history.read_merges(state)?;
-        // A page of changes must not end before the second event of a moment.
+        // Events that change a thread come first among those of the same moment, because a page of changes must not end before the second
+        // event of a moment.
         history
             .events
             .sort_unstable_by_key(|event| (event.at, !event.changes_thread));
@@ -212,7 +214,7 @@ impl EmailHistory<'_> {
         EmailState::new(at, readable.filter(|it| filled.contains(&it.key.mailbox)))
     }
 
-    /// Whether a thread, or one of its emails, existed at a moment that is not before `since`.
+    /// Whether a thread, or its email `id`, existed at the moment `at`, which must not be before the start of this history.
     fn existed(&self, thread: ThreadId, id: Option<MessageId>, at: Moment) -> bool {
         let index = &self.emails.index;
         let numbers = id.map_or_else(|| index.with_thread(thread), |id| index.with_id(id));
@@ -294,8 +296,8 @@ impl EmailHistory<'_> {
         changes
     }
 
-    /// The emails that may have another place in the results of a query, each with whether it existed before. With
-    /// `whole_threads` the place depends on the other emails of the thread.
+    /// The emails whose position in the results of a query may have changed, each with whether it existed before. With `whole_threads`,
+    /// the position also depends on the other emails of the thread.
     #[must_use]
     pub fn moved(&self, whole_threads: bool) -> Vec<(MessageId, bool)> {
         let mut emails: BTreeSet<_> = self.copies().map(|copy| (copy.thread, copy.id)).collect();
@@ -319,7 +321,7 @@ impl EmailHistory<'_> {
         mailboxes.map(|mailbox| mailbox.key.mailbox).collect()
     }
 
-    /// The copies that have changed, or whose thread has.
+    /// The copies of emails that have changed, or that are in a thread that a merge has changed.
     fn copies(&self) -> impl Iterator<Item = &CopyLife> {
         self.events.iter().map(|event| &event.copy).chain(&self.regrouped)
     }

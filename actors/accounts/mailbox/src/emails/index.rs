@@ -69,7 +69,7 @@ pub struct EmailCounts {
     pub unread_threads: usize,
 }
 
-/// What the store has changed, by the numbers of rows.
+/// The index rows that were added, changed or removed in the store since the index was last updated.
 #[derive(Default)]
 struct RowChanges {
     added: Vec<u32>,
@@ -101,7 +101,8 @@ impl RowChanges {
 }
 
 impl EmailIndex {
-    /// The index of the readable mailboxes, from an older one if what has changed since is known.
+    /// Returns the current index of the readable mailboxes. Updates the `old` index if the changes since then are known, and otherwise
+    /// builds a new one.
     pub(super) fn current(
         old: Option<Arc<Self>>,
         snapshot: &View,
@@ -251,7 +252,8 @@ impl EmailIndex {
         self.lists.insert(&self.rows, new);
     }
 
-    /// Sets the threads of rows that are not in `by_thread`.
+    /// Moves rows to the threads into which their stored threads were merged. The rows must not be in the sorted list `by_thread` at this
+    /// time.
     fn follow_merges(&mut self, numbers: &[u32]) {
         for &number in numbers {
             let row = self.rows.get_mut(number);
@@ -259,7 +261,7 @@ impl EmailIndex {
         }
     }
 
-    /// Sets `has_others` of the rows of some threads, or of all.
+    /// Updates the flag `has_others` (the email has further copies) of these rows, which must be whole threads, or of all rows.
     fn mark_copies(&mut self, numbers: Option<&[u32]>) {
         let (numbers, rows) = (numbers.unwrap_or(&self.by_id), &self.rows);
         let emails = numbers.chunk_by(|one, other| rows.get(*one).id == rows.get(*other).id);

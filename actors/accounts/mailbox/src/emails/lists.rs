@@ -23,7 +23,7 @@ pub(super) struct MailboxLists {
 }
 
 impl DatedLists {
-    /// What the rows of whole threads add to the lists, in any order.
+    /// Builds the lists of emails and threads for these rows, which must be whole threads. The lists are not sorted yet.
     pub(super) fn of(rows: &IndexRows, numbers: &[u32], mailboxes: usize, trash: Option<usize>) -> Self {
         let mut lists = Self {
             emails: Vec::new(),

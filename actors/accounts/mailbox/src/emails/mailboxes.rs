@@ -186,7 +186,7 @@ pub(super) fn rights_for(flags: &Flags) -> Rights {
     needed(!flags.system.unseen(), Rights::SEEN).with(needed(others, Rights::WRITE))
 }
 
-/// A moment in the changes of an account: a MODSEQ, and a UID of the messages that have changed with it.
+/// A position in the change history of an account: a MODSEQ, and a UID that orders the messages which have changed with that MODSEQ.
 pub(super) type Moment = (u64, u32);
 
 /// The state of emails and threads: the MODSEQ of the account at their last change, and a hash of the mailboxes that had messages

@@ -60,7 +60,7 @@ impl IndexRows {
         &mut Arc::make_mut(&mut self.chunks[number as usize / CHUNK])[number as usize % CHUNK]
     }
 
-    /// The copy that stands for an email.
+    /// Picks the copy that represents an email: the oldest copy without `\Deleted`.
     pub(super) fn first(&self, copies: &[u32]) -> Option<u32> {
         let visible = copies.iter().copied().filter(|it| self.get(*it).is_visible());
         visible.min_by_key(|it| {
@@ -150,7 +150,7 @@ impl SortedBy {
     }
 }
 
-/// The part of a sorted list whose rows have this value.
+/// The range of a sorted list of row numbers for which `value` returns `wanted`.
 pub(super) fn equal_range<'l, T: Ord>(list: &'l [u32], wanted: &T, value: impl Fn(u32) -> T) -> &'l [u32] {
     let rest = list.split_at(list.partition_point(|it| value(*it) < *wanted)).1;
     let length = rest.iter().take_while(|it| value(**it) == *wanted).count();
