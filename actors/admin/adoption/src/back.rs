@@ -1,4 +1,4 @@
-//! The way back: moves the ports from the server to the old site again, with what users have done since the switch.
+//! The rollback (`adopt --back`): moves the ports from the server to the old site again, with what users have done since the switch.
 //!
 //! | step | after a kill here | after a failure here |
 //! |---|---|---|
@@ -68,7 +68,8 @@ pub(crate) struct Progress {
     /// The listeners that were closed, and the messages that were put on hold. Both are recorded before the change is made.
     closed_listeners: BTreeSet<String>,
     held: MessageIds,
-    /// See [`Owners::changed_addresses`]. Queued mail for them stays.
+    /// The addresses that the old site would not deliver to their present owner (see [`Owners::changed_addresses`]). Their queued mail
+    /// stays on the new server.
     changed_addresses: BTreeSet<String>,
 }
 
@@ -76,7 +77,7 @@ pub(crate) struct Progress {
 enum Phase {
     #[default]
     NotBegun,
-    /// Dovecot may have some of the new mail. Users still belong to the new server.
+    /// Mail is being copied back, so Dovecot may have some of the new mail. Users still belong to the new server.
     Copying,
     /// Dovecot has the mail, and users may be working there.
     Reopening,
@@ -264,7 +265,7 @@ fn hold_queue(target: &mut Target<'_>, plan: &mut Plan) -> anyhow::Result<()> {
     queue::change(&target.server, "queue hold", &target.journal.way_back.held)
 }
 
-/// Lets the new server work again, if this run or an earlier one has closed it.
+/// Abandons the rollback: reopens the new server's listeners and releases its queue, if this run or an earlier one has closed them.
 fn give_up(site: &Site, target: &mut Target<'_>, machine: &dyn Machine) -> anyhow::Result<()> {
     if target.journal.way_back.phase == Phase::NotBegun {
         return Ok(());

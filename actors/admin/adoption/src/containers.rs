@@ -9,7 +9,7 @@ use anyhow::Context as _;
 
 use crate::{dovecot::addresses, host::Host, program};
 
-/// The plan's explanation for a port that only the containers could reach.
+/// The plan's explanation for a port that is reachable only inside the containers, because `--publish` does not name it.
 pub(crate) const UNPUBLISHED: &str = "it stays closed, because --publish does not name it";
 
 /// The containers of Postfix and Dovecot.

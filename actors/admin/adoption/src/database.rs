@@ -149,7 +149,7 @@ impl Database {
         }
     }
 
-    /// The words in the answer to a query that needs no key.
+    /// Runs a query that needs no lookup key, and splits its result at commas and white space.
     fn list(&self, question: &[(&str, &str)]) -> anyhow::Result<Vec<String>> {
         let answer = self.ask(question, &["all"])?.remove("all").unwrap_or_default();
         Ok(answer

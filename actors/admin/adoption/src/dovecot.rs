@@ -188,8 +188,7 @@ impl Dovecot {
         parse_rows(&output).context("doveadm has printed no JSON")
     }
 
-    /// The rows of a command for many users, in one process, and the errors that `doveadm` has printed for the users for which it has
-    /// failed.
+    /// Runs one `doveadm` command for many users in one process. Returns its rows, and the errors that it has printed for single users.
     fn rows_of_users(
         &self,
         command: &[&str],

@@ -71,7 +71,8 @@ pub(crate) struct Exim {
     authenticators: BTreeMap<String, Options>,
     /// The configuration as Exim prints it, without comments and unused parts. It is only searched for words.
     printed: String,
-    /// Where the daemon listened when this was read. A switch plans once more after it has closed the ports.
+    /// The addresses on which the daemon listened when its configuration was read. They are kept because the switch plans once more after
+    /// it has closed the ports.
     sockets: Vec<SocketAddr>,
     default_domain: String,
     /// The address of each account, by the path of its INBOX. A router may deliver to that path as it would to any other file.

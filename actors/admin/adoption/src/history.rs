@@ -64,7 +64,7 @@ pub(crate) struct History {
 pub(crate) struct LoginUse {
     pub(crate) name: String,
     pub(crate) service: Service,
-    /// The ports of which one has had the login. Empty if the log does not narrow it down.
+    /// The ports on which the login may have happened. Empty if the log does not narrow it down.
     pub(crate) ports: Vec<u16>,
 }
 
@@ -106,7 +106,8 @@ impl History {
         further
     }
 
-    /// The pairs of account and sender that are asked about. `accounts` has the address for each login name.
+    /// The pairs of account and sender address from the logs that are to be tested. `accounts` maps each login name to its account's
+    /// address.
     pub(crate) fn senders_by_account(
         &self,
         accounts: &BTreeMap<String, String>,
@@ -136,7 +137,7 @@ impl History {
 }
 
 impl LoginUse {
-    /// The planned listeners of which one would get this login.
+    /// The planned listeners that could receive this login on the new server.
     pub(crate) fn listeners<'p>(&self, plan: &'p Plan) -> Vec<&'p (ItemId, Listener)> {
         let is_possible = |listener: &Listener| {
             self.service.is_served_by(listener.protocol)
@@ -159,7 +160,7 @@ impl Service {
         }
     }
 
-    /// Whether a listener with this protocol takes the place of a port of the service.
+    /// Whether a listener with this protocol on the new server replaces the old site's ports for this service.
     fn is_served_by(self, protocol: &str) -> bool {
         match self {
             Self::Imap => protocol == "imap",
@@ -170,7 +171,8 @@ impl Service {
     }
 }
 
-/// Whether a name or an address can be neither part of a forged line, nor an option, a pattern or a route for the old programs.
+/// Whether a name or an address from a log is safe to use. It must not be able to be part of a forged log line, or to act as an option, a
+/// pattern or a route for the old programs.
 fn is_plain(text: &str) -> bool {
     // The longest address, in bytes. RFC 5321 §4.5.3.1.3
     const MAX_BYTES: usize = 254;

@@ -50,7 +50,7 @@ pub(crate) struct Scratch<'h> {
 }
 
 impl Host {
-    /// Starts a shell through the prefix, and looks for that process.
+    /// Finds the container that a command prefix enters, by starting a shell through the prefix and looking for that process.
     pub(crate) fn container(prefix: &str) -> anyhow::Result<Self> {
         let (program, arguments) = program::split(prefix)?;
         let mark = format!("angarium-{:x}", rand::random::<u128>());

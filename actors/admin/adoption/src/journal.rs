@@ -40,7 +40,7 @@ pub(crate) struct Journal {
     pub(crate) is_closing: bool,
     /// Set before a switch stops the containers of the old site.
     pub(crate) has_stopped_containers: bool,
-    /// Recorded by the switch, so that the way back gives each account's mail to the same person.
+    /// Recorded by the switch, so that the rollback (`adopt --back`) gives each account's mail to the same person.
     pub(crate) account_ids: back::AccountIds,
     pub(crate) way_back: back::Progress,
     /// `None` in a rehearsal.
@@ -91,7 +91,7 @@ impl Journal {
         )
     }
 
-    /// Nothing that earlier runs have done is withdrawn in this one.
+    /// Keeps this run from undoing any step or setting of earlier runs.
     pub(crate) fn keep_all(&mut self) {
         self.steps.values_mut().for_each(|entry| entry.withdrawal = None);
         self.settings.clear();
@@ -139,7 +139,8 @@ impl Journal {
         }
         self.save()?;
 
-        // An alias must go before an account can have its address, but a script only after another one is active.
+        // Undo obsolete steps first, because an alias must be gone before an account can have its address. Refusals are retried
+        // afterwards, because a script can be removed only when another one is active.
         let refused = self.withdraw(server, gone)?;
         for kind in due.chunk_by(|(_, one), (_, other)| discriminant(one) == discriminant(other)) {
             self.make_all(server, plan, kind)?;

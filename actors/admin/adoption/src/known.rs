@@ -19,8 +19,8 @@ pub(crate) enum Handling {
 /// name stands for any text.
 pub(crate) type Known = (&'static str, Handling, &'static str);
 
-/// Adds the item of a setting, with the first row that names it. An unknown setting gets a line too, but needs no waiver: a loss that
-/// the rehearsal observes has its own item.
+/// Adds a setting to the plan, as the first row of `table` that names it says. An unknown setting is listed too, but does not block the
+/// switch: any loss that the comparison of both servers finds is listed separately.
 pub(crate) fn plan_known(plan: &mut Plan, item: String, name: &str, table: &[Known]) {
     match find(name, table) {
         Some(&(_, Handling::Kept, detail)) => plan.kept(item, detail),

@@ -85,7 +85,7 @@ pub struct Adoption {
     pub dovecot: Option<PathBuf>,
     /// `opendkim.conf`, if not the usual one.
     pub opendkim: Option<PathBuf>,
-    /// Maps of Postfix, each with the one that is read in its place.
+    /// Postfix lookup tables, each with the table to read in its place.
     pub maps: Vec<(String, String)>,
     /// A CSV file of users.
     pub logins: Option<PathBuf>,
@@ -150,7 +150,8 @@ pub trait Machine: Sync {
 pub struct Outcome {
     /// The plan, including what the copy of the mail has found, if there was a copy.
     pub plan: Plan,
-    /// Whether the stage was reached. A switch is refused while something is not possible.
+    /// Whether the requested stage (plan, copy or switch) was completed. A switch is refused while the plan has an item that is not
+    /// possible.
     pub is_done: bool,
     /// What was done, a line for each thing.
     pub summary: Vec<String>,

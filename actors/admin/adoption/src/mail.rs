@@ -45,7 +45,8 @@ pub(crate) struct MailCopy<'a> {
     pub(crate) reports: BTreeMap<String, MirrorReport>,
     /// Why the last copy of an account has failed.
     pub(crate) failures: BTreeMap<String, String>,
-    /// The accounts and names of left-out folders that are only files. They have no mail, so they are no loss.
+    /// The skipped folders, by account and name, that are really other files which Dovecot lists as folders. They have no mail, so they
+    /// are no loss.
     pub(crate) false_folders: BTreeSet<(String, String)>,
 }
 
@@ -126,7 +127,8 @@ impl<'a> MailCopy<'a> {
             };
             let answer = self.server.ask_with_input(&job.request, &facts, relay, &mut show);
 
-            // Dropping this closes the program's input, which ends it. A signal would not reach a program in a container.
+            // Dropping this callback closes the input of Dovecot's program, which makes the program exit. A signal would not reach a
+            // program in a container.
             drop(show);
             // After a failure the program may be in the middle of a message. It only reads, so nothing is lost with it.
             if let Some(child) = &mut child {
@@ -159,7 +161,7 @@ impl<'a> MailCopy<'a> {
         }
     }
 
-    /// Adds what the copies have found to a plan.
+    /// Adds the results of copying each account's mail to the plan.
     pub(crate) fn report_in(&self, plan: &mut Plan) {
         for (account, report) in &self.reports {
             let messages: u64 = report
@@ -219,7 +221,7 @@ impl<'a> MailCopy<'a> {
 /// The name prefix of the plan's items that are about the mail of a whole account. A waiver with `*` does not cover them.
 pub(crate) const FAILED: &str = "copy:";
 
-/// The mirrors of one source.
+/// Lists the accounts that were copied (mirrored) from the old server named `source`.
 pub(crate) fn mirrors(server: &Server, source: &str) -> anyhow::Result<Vec<MirrorRow>> {
     let mut rows = all_mirrors(server)?;
     rows.retain(|row| row.source == source);

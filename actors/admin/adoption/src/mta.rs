@@ -92,7 +92,7 @@ pub(crate) trait Mta: Sync {
 
     /// Bans those users from sending whose logins the MTA refuses by its own rules.
     fn plan_logins(&self, _plan: &mut Plan, _users: &mut [User]) {}
-    /// Takes back the losses of rules that the logs show to be unused.
+    /// Stops reporting a rule as lost in the plan if the logs show that the rule is unused.
     fn excuse_unused_rules(&self, _plan: &mut Plan, _history: &History) {}
     /// False if the MTA is known to write all mail into the mailboxes itself, so that no Sieve script runs.
     fn delivers_through_dovecot(&self) -> bool {
@@ -103,7 +103,7 @@ pub(crate) trait Mta: Sync {
     fn route(&self, probes: &[Probe]) -> anyhow::Result<Vec<Routed>>;
     /// The address that a name without a domain stands for.
     fn qualify(&self, name: &str) -> String;
-    /// The accounts of the machine's users, by the addresses that differ from those of their accounts.
+    /// Maps the local address of each Unix user to the address of that user's account, where the two differ.
     fn local_names(&self, _users: &[User]) -> anyhow::Result<BTreeMap<String, String>> {
         Ok(BTreeMap::new())
     }
@@ -146,6 +146,6 @@ pub(crate) trait TrialServer {
     fn hold(&self, login: Option<String>, from: &str, text: &str) -> anyhow::Result<String>;
     /// The header of the message that has got this reply from [`hold`](Self::hold).
     fn header(&self, reply: &str) -> anyhow::Result<String>;
-    /// Whether mail also passes through a filter whose work a held message does not show.
+    /// Whether mail also passes through a content filter, whose changes a test message in the hold queue does not show.
     fn has_content_filter(&self) -> bool;
 }

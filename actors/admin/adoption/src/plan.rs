@@ -20,7 +20,7 @@ const NOT_CHECKED: &str = "not checked";
 /// The most people or rules that one line of the plan lists by name.
 const MAX_NAMED: usize = 8;
 
-/// The item that sums up the things from the logs. The text of a plan ends with it, whatever else is shown.
+/// The name of the plan's item that sums up the findings from the old site's logs. The printed plan always ends with this item.
 pub(crate) const HISTORY_ITEM: &str = "history";
 
 /// What becomes of a user, a setting or another part of the old site.
@@ -53,7 +53,7 @@ impl Verdict {
 enum Group {
     /// Settings without consequence.
     NotNeeded,
-    /// Settings whose effects have lines of their own.
+    /// Settings whose effects are listed as separate items of the plan.
     Elsewhere,
 }
 
@@ -80,7 +80,7 @@ pub struct Plan {
     pub(crate) steps: Vec<(ItemId, Step)>,
     pub(crate) settings: Vec<(ItemId, Setting)>,
     pub(crate) listeners: Vec<(ItemId, Listener)>,
-    /// The names of the items and questions in which both sites were seen to agree.
+    /// The names of the items and tests for which the old and the new server were seen to behave alike.
     pub(crate) observed: BTreeSet<String>,
     /// The group of each grouped item, by the item's index in `items`.
     groups: BTreeMap<usize, Group>,
@@ -160,7 +160,8 @@ impl Plan {
         ));
     }
 
-    /// The start of a plan for a repeated comparison. A difference that a known loss explains must not count as a new one.
+    /// A new plan with only this plan's known losses, as the start of a repeated comparison. A difference that a known loss explains must
+    /// not count as a new one.
     pub(crate) fn with_losses_only(&self) -> Self {
         let losses = self.items.iter().filter(|item| item.verdict >= Verdict::Waived);
         Self {
@@ -169,7 +170,7 @@ impl Plan {
         }
     }
 
-    /// Takes over what is not possible in a later plan of the same site.
+    /// Adds the items that are not possible in a later plan of the same site, unless this plan already has them as losses.
     pub(crate) fn add_obstacles_of(&mut self, later: Self) {
         let is_known = |items: &[Item], name: &str| {
             items
@@ -191,13 +192,13 @@ impl Plan {
         self.observed.insert(name.into());
     }
 
-    /// Adds an item in which both sites were seen to agree.
+    /// Adds an item for which the old and the new server were seen to behave alike.
     pub(crate) fn agreed(&mut self, name: &str, detail: impl Into<String>) {
         self.kept(name, detail);
         self.observe(name);
     }
 
-    /// Adds a question that could not be asked.
+    /// Adds an item for a test that could not be run.
     pub(crate) fn not_checked(&mut self, name: impl Into<String>, reason: impl Into<String>) {
         self.kept(name, reason);
     }
@@ -228,7 +229,7 @@ impl Plan {
         self.items.iter().map(|item| json!({"name": item.name, "verdict": self.words(item).replace(' ', "-"), "detail": item.detail})).collect()
     }
 
-    /// The content of the file that a setting is to name.
+    /// The content of the file to which the planned setting at `path` refers.
     pub(crate) fn content_of(&self, path: &[&str]) -> Option<Vec<u8>> {
         self.settings
             .iter()
@@ -240,7 +241,8 @@ impl Plan {
             })
     }
 
-    /// Accepts what is not possible and has one of these names. A name that ends with `*` stands for all that begin like it.
+    /// Marks the impossible items with these names as accepted by the administrator (`--waive`). A name that ends with `*` matches by
+    /// prefix.
     pub(crate) fn waive(&mut self, names: &[String]) {
         let is_named = |item: &Item| {
             // A waiver is offered as the name is printed, with spaces for control characters.
@@ -330,7 +332,8 @@ impl Plan {
         Vec::from_iter(losses.map(|(name, _)| format!("--waive {}", shell_word(name)))).join(" ")
     }
 
-    /// For each loss the option that accepts it, and beside it the effect. Last comes what must be mended.
+    /// Lists, for each loss, the `--waive` option that accepts it and the loss's effect. The problems that must be fixed instead come
+    /// last.
     #[must_use]
     pub fn waivers_with_effects(&self) -> String {
         let (offered, others): (Vec<_>, Vec<_>) =

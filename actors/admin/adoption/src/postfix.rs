@@ -55,11 +55,11 @@ pub(crate) struct Postfix {
     default_domain: String,
     /// The domains in `mydestination`.
     local_domains: Vec<String>,
-    /// The domain that has the aliases and users of the machine. The other local domains stand for it.
+    /// The local domain that gets the machine's aliases and Unix users. The other local domains are treated as other names for it.
     home: String,
 }
 
-/// What the parts of the plan need to know of the site.
+/// The accounts, logins and domains of the old site, which the parts of the Postfix plan share.
 struct Site<'s> {
     accounts: BTreeSet<String>,
     /// The addresses by their logins, and by the further names in Dovecot's tables.
@@ -67,7 +67,7 @@ struct Site<'s> {
     /// The domains that become local domains of the new server.
     domains: BTreeSet<String>,
     known: KnownAddresses,
-    /// The accounts of local names that are not their addresses.
+    /// Maps the local address of a Unix user to the address of that user's account, where the two differ.
     other_names: BTreeMap<String, String>,
 }
 
@@ -169,7 +169,8 @@ impl Postfix {
         of_file.as_deref().unwrap_or(origin).trim().to_lowercase()
     }
 
-    /// An address of a map as it is written here: with a domain, and with that of the machine in place of its other names.
+    /// Normalises an address from a Postfix table: adds a missing domain, and replaces any of the machine's local domains by the main
+    /// one.
     fn address(&self, written: &str) -> String {
         let written = written.trim_matches(['<', '>']).to_lowercase();
         let (local, domain) = written.rsplit_once('@').map_or_else(

@@ -54,7 +54,7 @@ pub(crate) fn command<A: AsRef<OsStr>>(name: &str, arguments: impl IntoIterator<
     command
 }
 
-/// What a program prints for some input, whatever its exit code is.
+/// Runs a program with this input, and returns its output whatever its exit code is.
 pub(crate) fn attempt(mut command: Command, input: &[u8]) -> anyhow::Result<Output> {
     let name = command.get_program().display().to_string();
     let mut child = command

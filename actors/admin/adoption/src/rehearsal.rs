@@ -45,7 +45,7 @@ use crate::{
     whatif::Decisions,
 };
 
-/// The most questions of one kind that are repeated while the ports are closed.
+/// The most tests of one kind that are repeated during the switch, while the ports are closed.
 const MAX_REPEATED: usize = 100;
 pub(crate) const THREADS: usize = 4;
 
@@ -116,7 +116,7 @@ impl OldAnswers {
         Ok(answers)
     }
 
-    /// Adds to a plan what the old site does, although its settings do not show it.
+    /// Corrects the plan with the behaviour that the old site has shown in tests, although its settings do not show it.
     pub(crate) fn correct(&self, plan: &mut Plan) {
         self.routing.correct(plan);
         self.envelopes.correct(plan);
@@ -133,7 +133,8 @@ impl OldAnswers {
         self.recipients.working(&self.routing)
     }
 
-    /// Asks the new server. Each difference becomes an item, and what both agree on is observed.
+    /// Runs the same tests against the new server. Each difference from the old site becomes an item of the plan, and each agreement is
+    /// recorded as observed.
     pub(crate) fn compare(&self, target: &Target<'_>, place: Place, plan: &mut Plan) -> anyhow::Result<()> {
         target.with_twins(place, |twins| {
             let new = NewServer {
@@ -168,7 +169,7 @@ impl NewServer<'_> {
         self.twins.iter().find(|twin| twin.ports.contains(&port))
     }
 
-    /// All questions, or an even sample of them while the ports are closed.
+    /// The tests to run now: all of them while the old site runs, or an evenly spaced sample while the ports are closed.
     pub(crate) fn due<T>(&self, questions: impl ExactSizeIterator<Item = T>) -> Vec<T> {
         let step = match self.place {
             Place::Beside => 1,
@@ -204,7 +205,7 @@ impl NewServer<'_> {
     }
 }
 
-/// An item is observed if there are questions about it, and both sites agree in all of them.
+/// Marks an item of the plan as observed (seen to work) if it was tested, and both servers have behaved alike in all its tests.
 fn observe_items(plan: &mut Plan) {
     let mut questions = Vec::new();
     for (item, step) in &plan.steps {

@@ -38,13 +38,13 @@ pub(crate) enum Fate {
     Command(String),
     /// The sender is told to try again, because the mailbox is full.
     Postponed,
-    /// The queue looks up who gets root's mail, and keeps it while nobody is named.
+    /// The copy is for root. The queue looks up who gets root's mail, and keeps the copy while nobody is named.
     ReadersOfRoot,
     /// Anything else, in words.
     Other(String),
 }
 
-/// The fates of all copies of a message, sorted. Empty if the mail is refused or bounces.
+/// What becomes of each copy of a message, sorted. Empty if the mail is refused or bounces.
 pub(crate) type Fates = Vec<Fate>;
 
 impl Fate {
@@ -88,7 +88,7 @@ fn in_words(fates: &[Fate]) -> String {
     format!("sends it to {}", places.join(" and "))
 }
 
-/// Whether an address stands for all unknown addresses of its domain.
+/// Whether an address is a made-up test address, which stands for all unknown addresses of its domain.
 fn is_made_up(address: &str) -> bool {
     address.starts_with("no-such-address@") || address.starts_with("somebody@")
 }

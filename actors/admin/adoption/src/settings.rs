@@ -26,7 +26,7 @@ use crate::{
     server::{Server, strings},
 };
 
-/// The listener on loopback that a server has until the switch, if it has no other.
+/// The name of the loopback listener that the new server has until the switch, if it has no other.
 const PREVIEW: &str = "preview";
 
 #[derive(Clone)]
@@ -130,8 +130,8 @@ impl<'m> ConfigFile<'m> {
         })
     }
 
-    /// Takes the settings and the listeners of a plan; the listeners stay closed. A setting that the server would refuse makes its
-    /// item impossible.
+    /// Puts the settings and the listeners of a plan into the configuration; the listeners stay closed. If the server would refuse a
+    /// setting, its item in the plan is marked as not possible.
     pub(crate) fn take(&mut self, plan: &mut Plan, journal: &mut Journal) {
         self.remove_twins();
         self.add_listeners(plan, journal);
@@ -158,7 +158,7 @@ impl<'m> ConfigFile<'m> {
             );
         }
 
-        // Each round leaves out the items to which the errors belong.
+        // Apply and validate the settings repeatedly. Each round leaves out the plan's items whose settings have caused an error.
         let before = self.document.clone();
         let known = BTreeSet::from_iter(self.errors().into_iter().map(|error| error.key));
         loop {
@@ -207,7 +207,8 @@ impl<'m> ConfigFile<'m> {
         }
     }
 
-    /// A listener that has one of the old ports already is taken over, and so is closed until the switch.
+    /// Plans the settings of the adopted listeners. An existing listener on one of the old site's ports is reused, and so is closed until
+    /// the switch.
     fn add_listeners(&mut self, plan: &mut Plan, journal: &mut Journal) {
         if !plan.listeners.is_empty() {
             journal.listeners.clear();
@@ -456,7 +457,8 @@ fn digest(value: &Value) -> String {
     blake3::hash(value.to_string().as_bytes()).to_hex().to_string()
 }
 
-/// Whether an error names a setting, or another one of the same route, listener or the like.
+/// Whether a configuration error is about the setting at `path`, or about another setting of the same table, such as a route or a
+/// listener.
 fn is_about(error: &ConfigError, path: &[String]) -> bool {
     let key = error.key.replace('"', "");
     let table = path.get(..2).unwrap_or(path).join(".");
@@ -481,7 +483,7 @@ fn set(document: &mut DocumentMut, path: &[String], mut value: Value) {
     for name in tables {
         let mut new = Table::new();
         new.set_implicit(true);
-        // Something else than a table is an error that the server reports.
+        // If the existing value is not a table, leave it: the server reports that error itself.
         let Some(below) = table.entry(name).or_insert(Item::Table(new)).as_table_like_mut() else {
             return;
         };

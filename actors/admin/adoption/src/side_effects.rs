@@ -91,7 +91,8 @@ fn plan_return_paths(plan: &mut Plan) {
             domains.insert(domain.as_str());
         }
     }
-    // The aliases that adoption adds lead to root at the host name, which need not be a domain.
+    // An address of root does not count as outside: the aliases that adoption adds lead to root at the host name, which need not be a
+    // local domain.
     let is_outside =
         |address: &String| !domains.contains(domain_of(address)) && !address.starts_with("root@");
 

@@ -37,7 +37,7 @@ pub(crate) struct Site {
     history: OnceLock<Arc<History>>,
 }
 
-/// What the site has at one time.
+/// The old site's users, addresses and log history at one time, with the plan made from them.
 pub(crate) struct Survey {
     pub(crate) plan: Plan,
     pub(crate) users: Vec<User>,
@@ -73,7 +73,7 @@ pub(crate) fn adopt(
     back::refuse_adoption(&target.journal)?;
     // Only the server knows whether users have moved to it.
     if target.journal.is_closing && !target.server.is_running() {
-        // After a power cut the old site has its ports again, and twins on them would keep the server from starting.
+        // After a power cut the old site has its ports again, and test listeners on the same ports would keep the server from starting.
         target.close_twins()?;
         machine.start_server()?;
     }
@@ -277,7 +277,7 @@ impl Site {
         })
     }
 
-    /// Copies the mail of all users. Returns how their folders were before that.
+    /// Copies the mail of all users. Returns the counters that their folders had before the copy.
     pub(crate) fn copy_all(
         &self,
         adoption: &Adoption,

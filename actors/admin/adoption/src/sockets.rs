@@ -89,7 +89,8 @@ fn socket_address(text: &str) -> Option<SocketAddr> {
     Some((address, u16::from_str_radix(port, 16).ok()?).into())
 }
 
-/// The tables of the network that has this name's address: the host's own, or that of another container.
+/// The `/proc` directory with the socket tables of the network namespace that has this host name's address: that of `host`, or of another
+/// container.
 pub(crate) fn network_of(host: &Host, name: &str) -> Option<PathBuf> {
     let addresses = host.resolve(name);
     if addresses.iter().any(IpAddr::is_loopback) {

@@ -153,7 +153,8 @@ impl Step {
         }
     }
 
-    /// The key of a later step that must be made again after this one. A suspension stops a forwarding that is older.
+    /// The key of a later step that this step undoes, so that it must be made again. Suspending an account stops a forwarding that was
+    /// set up before.
     pub(crate) fn undoes(&self) -> Option<String> {
         match self {
             Self::Suspension { address } => Some(format!("forwarding {address}")),
@@ -161,7 +162,7 @@ impl Step {
         }
     }
 
-    /// Whether steps of this kind can be made at the same time. Others may share a record.
+    /// Whether steps of this kind can run concurrently. Steps of other kinds may write the same record.
     pub(crate) const fn is_independent(&self) -> bool {
         matches!(
             self,
@@ -236,7 +237,7 @@ impl Step {
         })
     }
 
-    /// Brings the state about, unless the server has it.
+    /// Runs the operation that carries out this step, unless the server is in the wanted state already.
     pub(crate) fn make(&self, server: &Server) -> Result<(), Failure> {
         let (operation, fields) = match self {
             Self::Domain { domain }

@@ -55,7 +55,7 @@ struct Switch<'s> {
     survey: Survey,
     answers: &'s OldAnswers,
     copy: MailCopy<'s>,
-    /// The folders as they were before their last copy began.
+    /// The counters that Dovecot's folders had before their last copy began.
     statuses: Statuses,
 }
 
@@ -195,7 +195,7 @@ impl Switch<'_> {
         );
         self.answers.correct(&mut latest.plan);
         target.journal.make_steps(&target.server, &mut latest.plan)?;
-        // The program behind a closed socket cannot be recognised.
+        // Ignore new findings about Postfix's transports, because the program behind a closed socket cannot be recognised.
         latest
             .plan
             .items
@@ -330,7 +330,7 @@ pub(crate) fn reopen(
         }
     }
 
-    // A container that has not stopped is still closed.
+    // If a container was never stopped, its Dovecot and Postfix still have their ports closed, so reopen them.
     let site = Site::find(adoption, options)?;
     site.dovecot.reopen()?;
     site.mta.reopen()?;

@@ -100,7 +100,7 @@ pub(crate) fn give_sendmail_back(is_of_system: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The name that the old program has while its link leads here. The package's `postrm` knows it too.
+/// The path to which the old MTA's program is renamed while its usual path links to Angarium. The package's `postrm` uses the same path.
 fn diverted(link: &str) -> String {
     format!("{link}.postfix")
 }

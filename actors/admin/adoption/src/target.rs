@@ -80,7 +80,7 @@ impl<'m> Target<'m> {
         )
     }
 
-    /// Opens twins of the adopted listeners for the time of a call.
+    /// Opens test copies (twins) of the adopted listeners, for the duration of a callback.
     pub(crate) fn with_twins(
         &self,
         place: Place,

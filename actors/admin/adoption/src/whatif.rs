@@ -72,7 +72,7 @@ impl Decisions {
         })
     }
 
-    /// Counts a question that cannot be asked as mail that is refused before its text.
+    /// The result for a `whatif` request that has failed. It counts as mail that is refused before DATA.
     pub(crate) fn unanswered(text: String) -> Self {
         let code = RefusalCode::new(RefusedAt::Command, "");
         Self {

@@ -19,7 +19,7 @@ pub(crate) struct DnsResult {
     pub(crate) reported: Option<Box<Attention>>,
     /// The records whose effect could not be observed.
     pub(super) unchecked: Vec<Gap>,
-    /// The policies that can be enforced.
+    /// The names of the policies (MTA-STS, DMARC) that the domain is ready to enforce.
     pub(crate) enforceable: Vec<&'static str>,
 }
 

@@ -259,7 +259,7 @@ impl DailyReport {
         format!("{problems} Not checked: {}.", names.join(", "))
     }
 
-    /// Notes that something was not checked. Of several gaps with the same `what`, only the first is kept.
+    /// Records that something was not checked. Of several gaps with the same `what`, only the first is kept.
     fn add_gap(&mut self, what: &'static str, how: &str) {
         if !self.not_checked.iter().any(|gap| gap.what == what) {
             let how = how.to_owned();

@@ -50,7 +50,7 @@ use super::{
     Attention, AttentionKind, DailyReport, MAX_OF_KIND, Severity, routine::RoutineChecks, server, tenant,
 };
 
-/// The service by which the leader gets the last [`Observation`] of a node.
+/// The name of the cluster service by which the leader gets a node's latest check results (its [`Observation`]).
 const SERVICE: &str = "alert observation";
 /// The service by which `alert list` gets the alert of a node about its quorum.
 const QUORUM_SERVICE: &str = "quorum alert";
@@ -101,7 +101,7 @@ async fn round(checks: &RoutineChecks, context: &AdminContext, config: &Config) 
     observed.record_levels();
     let mut quorum = observed.take_rule(AttentionKind::Quorum.rule().name);
     let is_on = !config.notify.is_empty();
-    // Without a quorum, the store takes no message for the postmaster.
+    // The postmaster cannot be told of a lost quorum, because the store then accepts no message. So that alert needs another receiver.
     let sends_quorum = is_on && !config.notify.values().all(postmaster::is_postmaster);
     {
         let results = &mut checks.results().alerts;
@@ -188,7 +188,7 @@ impl Findings {
         }
     }
 
-    /// Turns the findings into an observation. Without `with_shared`, only the problems of this node are kept.
+    /// Converts the report of the checks to the problems for alerts. Without `with_shared`, only the problems of this node are kept.
     fn observation(&self, context: &AdminContext, with_shared: bool) -> Observation {
         let node = name_of(context, context.number());
         let problems = &self.report.found.problems;
@@ -320,7 +320,7 @@ fn file(context: &AdminContext) -> PathBuf {
     context.config().server.data.join("alerts.json")
 }
 
-/// Loads the alerts. A ledger in memory takes precedence, because it may not have been saved.
+/// Loads the alerts. The alerts in memory take precedence, because they may not have been saved.
 async fn load(checks: &RoutineChecks, context: &AdminContext, keeping: Keeping) -> AlertLedger {
     if let Some(ledger) = checks.results().alerts.ledgers.get(&keeping) {
         return ledger.clone();
@@ -351,7 +351,7 @@ async fn read(context: &AdminContext, keeping: Keeping) -> Result<AlertLedger, P
     Ok(ledger.unwrap_or_default())
 }
 
-/// Saves what has changed. Alerts are sent even if saving fails, because that failure may be what they are about.
+/// Saves the open alerts if they have changed. Alerts are sent even if saving fails, because that failure may be what they are about.
 async fn save(checks: &RoutineChecks, context: &AdminContext, keeping: Keeping, ledger: &AlertLedger) {
     checks.results().alerts.ledgers.insert(keeping, ledger.clone());
     let write = async {

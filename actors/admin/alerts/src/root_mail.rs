@@ -11,7 +11,7 @@ use super::{Attention, AttentionKind, counted};
 /// The remedy that needs no local domain.
 const NAME_AN_OPERATOR: &str = "role set ADDRESS operator";
 
-/// The problem with this many waiting messages. [`remedy`] may have a better command for it.
+/// The problem that `today` shows when this many messages for root are waiting. [`remedy`] may have a better command for it.
 pub(crate) fn problem(messages: usize) -> Attention {
     let waiting = counted(messages, "message waits", "messages wait");
     AttentionKind::RootMail.problem(

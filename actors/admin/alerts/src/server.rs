@@ -173,7 +173,7 @@ fn add_memory(report: &mut DailyReport, context: &AdminContext) {
 }
 
 async fn add_bucket(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
-    // The report counts the objects of all shards. Its failure must not keep the later checks from running.
+    // Skip this check while a shard is down: counting the objects of all shards would fail, and keep the later checks from running.
     if context.store.snapshot().skip_unavailable().is_partial() {
         report.unchecked.push(AttentionKind::Bucket);
         report.add_gap("Object storage", "A shard is unavailable: see `shard list`.");

@@ -109,7 +109,7 @@ impl StuckGroups {
         group.last = message;
     }
 
-    /// Reports the largest groups first.
+    /// Adds a problem to `result` for each group of stuck messages, the largest group first.
     fn report(self, result: &mut SurveyResult) {
         let mut groups = Vec::from_iter(self.0);
         groups.sort_unstable_by_key(|(_, group)| std::cmp::Reverse(group.messages));
@@ -168,7 +168,7 @@ fn queue(
     Ok(Some(result))
 }
 
-/// If a recipient needs attention: the kind, its domain or webhook, and the reason.
+/// Why a queued recipient needs attention: the kind of problem, the domain or webhook concerned, and the reason. `None` if it needs none.
 fn obstacle<'r>(
     message: &SpoolMessage,
     recipient: &'r SpoolRecipient,
@@ -183,7 +183,7 @@ fn obstacle<'r>(
         (Route::Webhook(_), ..) => None,
         // Mail in quarantine needs no attention, because it expires by itself.
         _ if recipient.is_quarantined() => None,
-        // The reason begins with the account.
+        // For mail that is held by the limit on new recipients, the first word of the reason is the sending account.
         (_, RecipientState::Held { why, .. }, _) if why.kind == ReasonKind::RateLimit && domain.is_some() => {
             Some((
                 AttentionKind::NewRecipients,
@@ -287,7 +287,7 @@ fn mailboxes(
             return Ok(None);
         }
         for (id, account) in page.rows {
-            // The store counts damaged records, which is reported by itself.
+            // Skip an account whose state cannot be read. The store counts damaged records, and that count is reported separately.
             let Ok(Some(AccountState { usage, limits, .. })) = directory::account_state(&view, tenant, id)
             else {
                 continue;

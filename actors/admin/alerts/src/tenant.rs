@@ -17,7 +17,7 @@ use super::{
     AttentionKind, AttentionList, DailyReport, NOT_YET, counted, routine::RoutineChecks, surveys::Survey,
 };
 
-/// The most records that a survey reads while the caller waits.
+/// The most records that a scan of the queue or of the accounts reads while the caller waits.
 pub(crate) const BUDGET: usize = 2000;
 /// The share of a limit from which a tenant needs attention.
 const NEAR_LIMIT_PERCENT: u64 = 80;
@@ -40,7 +40,7 @@ const KINDS_OF_TENANTS: [AttentionKind; 12] = [
     AttentionKind::TlsReport,
 ];
 
-/// A tenant, or without a name the owner of the server's webhooks.
+/// A tenant in the report. Without a name, it stands for the server itself, which has webhooks too.
 struct ShownTenant {
     id: TenantId,
     name: Option<String>,
@@ -48,11 +48,13 @@ struct ShownTenant {
     created: Timestamp,
 }
 
-/// Builds the tenants' part of the report. Each part needs the scope of the list that would show the same.
+/// Builds the tenants' part of the report. A problem is included only if the caller has the scope for the list command that would show
+/// the same data.
 pub(crate) fn report(context: &AdminContext, scopes: Scopes) -> Result<DailyReport, Problem> {
     let now = context.clock.timestamp();
     let mut view = context.store.snapshot();
-    // Only a reader who is told of a shard that is down may get a report without its tenants.
+    // Skip unavailable shards only for a caller who is also told that a shard is down. Other callers must not get a report that silently
+    // lacks tenants.
     if view.tenant().is_none() && scopes.has(Scope::ServerRead) {
         view = view.skip_unavailable();
     }

@@ -1,4 +1,4 @@
-//! Operations on calendars, task lists and address books as a whole. Their names are private, and not in receipts.
+//! Operations on calendars, task lists and address books as a whole. Their names are private, so they are left out of the audit log.
 
 use std::collections::HashMap;
 
@@ -246,7 +246,7 @@ pub(crate) async fn create(
     created.map_err(GroupwareError::problem)
 }
 
-/// The kind in the parameters of a receipt, spelled as in `collection add`.
+/// The word for a kind of collection in the answer that confirms a change, spelled as in `collection add`.
 const fn kind_parameter(kind: CollectionKind) -> &'static str {
     match kind {
         CollectionKind::Calendar => "calendar",
@@ -305,7 +305,7 @@ impl NamedCollection {
         Ok(files.map(|files| (user, files)))
     }
 
-    /// Describes the collection for a receipt, without its name, which is private.
+    /// Describes the collection for the audit log, without its name, which is private.
     pub(crate) fn describe(&self, collection: &Collection) -> String {
         format!("{} of {}", with_article(collection.kind), *self.address)
     }

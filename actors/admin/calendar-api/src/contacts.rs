@@ -159,7 +159,7 @@ fn plain(line: &Property) -> String {
     text.strip_prefix("tel:").map(str::to_owned).unwrap_or(text)
 }
 
-/// Changes the given parts of the first line of this name.
+/// Changes the given components of a structured vCard property, such as N or ADR. Only the first property of this name is changed.
 fn set_parts(card: &mut Component, name: &str, count: usize, changes: &[(usize, &Option<String>)]) {
     if changes.iter().all(|(_, value)| value.is_none()) {
         return;

@@ -142,7 +142,8 @@ impl EventRows<'_> {
         }
     }
 
-    /// Another instance of the same entry. Its texts and attendees, which may be long, are not read again.
+    /// Builds the row for a further instance of the same entry from its `first` row, so that the texts and attendees, which may be long,
+    /// are not read again.
     fn moved(&self, first: &EventRow, start: &When, end: &When, instance: Option<&When>) -> EventRow {
         EventRow {
             start: self.zone.show(&self.zones, start),

@@ -38,7 +38,7 @@ pub(crate) fn cut(
 }
 
 impl OpenAccount {
-    /// Stores both parts of a series, or neither. The answer is about the later part.
+    /// Splits a series at an instance and edits the later part. Stores both parts, or neither. The answer is about the later part.
     pub(crate) async fn change_following(
         &self,
         call: &Call,

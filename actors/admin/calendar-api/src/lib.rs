@@ -1,7 +1,7 @@
 //! Calendars, contacts and tasks as operations, with import and export.
 //!
-//! A change edits single lines of the stored object, and writes it only if its ETag is still the same: properties that only
-//! other programs know stay as they are. As with mail, changes of items leave no receipt in the audit log.
+//! A change edits single lines of the stored object, and writes it only if its ETag is still the same: properties that only other
+//! programs know stay as they are. As with mail, changes of items leave no entry in the audit log.
 //!
 //! These operations use the scopes of mail: the data is as private, and invitations are mail. So no token opens only
 //! the calendar; an app password for `dav` does.

@@ -107,8 +107,8 @@ impl Operation for ItemRestore {
     }
 }
 
-/// Prepares a restored event. Its attendees or its organizer have had a cancellation or a refusal, which the next message must
-/// supersede.
+/// Prepares an event whose deletion is undone. Its attendees have been sent a cancellation, or its organizer a refusal, which the next
+/// message must supersede.
 fn revoke_deletion(user: &User, collection: &Collection, event: &mut Component) {
     let address = itip::organizer(event).and_then(|line| EmailAddress::parse_utf8(&line.address()?).ok());
     let organizer =

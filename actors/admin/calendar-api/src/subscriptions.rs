@@ -1,4 +1,4 @@
-//! Subscriptions to calendars by URL. A URL may have a secret, so receipts name only its host.
+//! Subscriptions to calendars by URL. A URL may have a secret, so audit log entries name only its host.
 
 use groupware::{COLOR, DISPLAY_NAME, GroupwareError, Properties, subscription::FeedSource};
 use message::EmailAddress;

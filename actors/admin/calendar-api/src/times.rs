@@ -151,7 +151,7 @@ impl ListedPeriod {
     }
 }
 
-/// The same time of day and zone as `like`, on another day.
+/// Returns the time of day and the zone of `like` on another day.
 pub(crate) fn on_day(like: &When, day: Date) -> When {
     like.with_civil(day.to_datetime(like.civil().time()))
 }

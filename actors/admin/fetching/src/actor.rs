@@ -104,12 +104,12 @@ async fn follow(mut args: Args, path: String) {
     }
 }
 
-/// A source with its present settings.
+/// One connected account (a mailbox at another provider) to fetch from, with its present settings.
 pub(crate) struct FetchJob {
     pub(crate) context: AdminContext,
     pub(crate) owner: Owner,
     pub(crate) source: ConnectedAccount,
-    /// The path of the actor, for the trail.
+    /// The path of the fetching actor, which is recorded in the delivery log (trail) of each message.
     pub(crate) path: String,
 }
 

@@ -107,7 +107,7 @@ impl Actor for Fetcher {
     }
 }
 
-/// Which sources are to be fetched.
+/// The connected accounts (sources) that are to be fetched, and the actors that were started for them.
 struct Roster {
     context: AdminContext,
     service: FetchService,
@@ -217,7 +217,8 @@ impl Roster {
                 if *channel.borrow() != *source {
                     channel.send_replace(source.clone());
                 }
-                // The supervisor keeps a receiver for as long as it would restart the actor.
+                // The supervisor keeps a receiver of this channel for as long as it would restart the actor. So a closed channel means
+                // that a new actor is needed.
                 if channel.is_closed() {
                     let receiver = channel.subscribe();
                     self.start(*owner, receiver);
@@ -229,7 +230,7 @@ impl Roster {
 
     /// Starts the actor of a source. If the actor cannot start now, the next check tries again.
     fn start(&self, owner: Owner, source: watch::Receiver<ConnectedAccount>) {
-        // This makes the branch and its supervisor of sources, if they do not exist.
+        // This call creates the tenant's supervision subtree, with its supervisor for connected accounts, if it does not exist.
         let branch = self.tenants.tenant(owner.tenant);
         let Some(supervisor) = self.service.supervisors.lock().get(&owner.tenant).cloned() else {
             return;

@@ -38,7 +38,8 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// When the message was recorded, by the id at the end of the record's name. A clock that was behind has not moved this time.
+    /// When the message was recorded, from the id at the end of the record's name. Unlike a plain timestamp, this time is not affected by
+    /// a clock that was behind.
     pub(crate) fn recorded_at(&self) -> Timestamp {
         let id = self.name.rsplit('/').next().and_then(|id| id.parse::<Id>().ok());
         id.map_or(Timestamp::EPOCH, |id| id.timestamp())
@@ -47,7 +48,7 @@ impl Entry {
 
 pub(crate) struct Ledger<'j> {
     job: &'j FetchJob,
-    /// What the next commit writes.
+    /// The fetch progress that the next commit writes.
     pub(crate) progress: FetchProgress,
     stored: FetchProgress,
 }
@@ -164,7 +165,7 @@ impl<'j> Ledger<'j> {
         Ok(())
     }
 
-    /// Records that a missing message is back under another name.
+    /// Records that a message which was missing at the provider is listed again under another UID or UIDL.
     pub(crate) async fn rename(&mut self, mut entry: Entry, remote_id: RemoteId) -> Result<(), Problem> {
         entry.record.remote_id = remote_id;
         entry.record.missing_since = None;

@@ -74,7 +74,8 @@ pub(crate) async fn record_trouble(job: &FetchJob, error: &FetchError) -> Result
     commit_trouble(job, &mut ledger, error).await
 }
 
-/// Commits the trouble of a source within a session, which has its own ledger.
+/// Commits why a connected account gets no mail, through the ledger of the running session. Notifies the user once the failure has lasted
+/// a day.
 pub(crate) async fn commit_trouble(
     job: &FetchJob,
     ledger: &mut Ledger<'_>,

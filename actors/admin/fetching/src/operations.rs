@@ -332,7 +332,7 @@ impl Operation for FetchDelete {
         let id = sources.find(&self.source)?.id;
         sources.list.retain(|source| source.id != id);
 
-        // The sweeper removes the records of the messages.
+        // Delete only the progress record. The sweeper (the store's garbage collector) removes the records of the fetched messages later.
         let progress = Save::delete(
             &FETCH_PROGRESS,
             sources.owner.tenant,

@@ -54,7 +54,7 @@ pub(crate) async fn wait_for_next_attempt(job: &FetchJob) -> Result<(), Problem>
     }
 }
 
-/// Counts a refusal, and shows it to the user. If the source is to stop, that is left to the caller.
+/// Counts a login that the provider has refused, and shows it to the user. If fetching is to stop, that is left to the caller.
 pub(crate) async fn record(job: &FetchJob, reply: &str) -> Result<AfterRefusal, Problem> {
     let node = job.context.of_tenant(None).node;
     let is_upgraded = job.context.read(move |_| node.has_format_level(FORMAT_LEVEL));

@@ -53,7 +53,8 @@ enum Fetched {
     LeftBehind,
     /// The account is over its quota. The message needs this many bytes.
     NoRoom(u64),
-    /// Only a list of all messages can tell whether this is a second copy, or a known message under a new name.
+    /// The message has the content of a fetched one. Only a full listing can tell whether it is a second copy, or the known message under
+    /// a new UID or UIDL.
     Ambiguous,
 }
 
@@ -167,7 +168,7 @@ impl<'j> Session<'j> {
         self.record_state().await
     }
 
-    /// Records that the source works, or how much the provider withholds.
+    /// Records that fetching works, or else that the provider leaves messages out of its listing.
     async fn record_state(&mut self) -> Result<(), FetchError> {
         let unlisted = self.connection.unlisted();
         if unlisted > 0 {
@@ -178,8 +179,8 @@ impl<'j> Session<'j> {
         }
 
         if self.connection.may_hide_older() {
-            // The provider may be hiding older mail, or the inbox may have exactly that many messages. In that case, the first listing
-            // with another count clears the error.
+            // The provider may be hiding older mail, or the inbox may have exactly that many messages. So list all messages again soon:
+            // the first listing with another count clears the error.
             self.compare_within(self.job.context.config().fetch.interval);
             let error = FetchError::failed(
                 "the provider shows just as many messages as its limit allows, so older mail may be missing. New mail is fetched",

@@ -1,4 +1,4 @@
-//! The list of an account's sources.
+//! The list of an account's connected accounts (sources): the mailboxes at other providers whose mail is fetched.
 
 use message::{
     EmailAddress,
@@ -12,14 +12,14 @@ use store::{
     record::fetching::{ConnectedAccount, ConnectedAccounts},
 };
 
-/// The account here that gets the mail.
+/// The local account that gets the fetched mail.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Owner {
     pub(crate) tenant: TenantId,
     pub(crate) account: AccountId,
 }
 
-/// The sources of an account while they are changed.
+/// The list of an account's connected accounts (mailboxes at other providers) while it is edited.
 pub(crate) struct Sources {
     pub(crate) owner: Owner,
     pub(crate) list: Vec<ConnectedAccount>,
@@ -43,7 +43,8 @@ impl Sources {
         found.ok_or_else(|| Problem::not_found(format!("{address} is not connected to this account")))
     }
 
-    /// A batch of these commands and the new list. It is rejected if the list has changed since it was read.
+    /// Builds a batch of these commands and the command that saves the edited list of connected accounts. The batch is rejected if the
+    /// list has changed since it was read.
     pub(crate) fn save_with(self, mut commands: Vec<Command>) -> Result<Command, Problem> {
         let Owner { tenant, account } = self.owner;
         let name = account.to_string();

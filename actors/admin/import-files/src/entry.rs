@@ -90,7 +90,8 @@ pub struct Mail {
 pub struct GmailLabels {
     /// The names of the labels, with `/` between the levels.
     pub names: Vec<String>,
-    /// The folders of the message when labels stay labels: those of Gmail's own labels, such as Inbox, or else the archive.
+    /// The message's folders if the user's labels are imported as labels: the folders for Gmail's system labels, such as Inbox, or else
+    /// the archive.
     pub folders: Vec<Folder>,
 }
 

@@ -98,7 +98,7 @@ impl Language {
     }
 }
 
-/// What the labels of a message mean.
+/// The folders, flags and keywords that a message's Gmail labels stand for.
 pub(crate) struct Labelled {
     pub(crate) folders: Vec<Folder>,
     pub(crate) flags: SystemFlags,
@@ -164,7 +164,8 @@ impl Labels {
         })
     }
 
-    /// The language with the most of these labels, so that "Wichtig" stays a folder in an English account.
+    /// The language in which the most of these labels are Gmail's system labels. So "Wichtig" stays a user's folder in an English
+    /// account.
     fn language(&mut self, labels: &[String]) -> Option<&'static Language> {
         let mut best = None;
         for (language, total) in LANGUAGES.iter().zip(&mut self.matches) {

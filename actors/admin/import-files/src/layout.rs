@@ -50,7 +50,7 @@ pub(crate) const PROMISING: [&str; 12] = [
 ];
 pub(crate) const INDEXES: &str = "indexes, filters and settings";
 
-/// What a member is by its path.
+/// The kind of a file in an imported directory or archive, as far as its path tells.
 pub(crate) enum Role<'t> {
     /// The file is not read. The text says what it is, for the summary.
     Skipped(String),
@@ -60,7 +60,7 @@ pub(crate) enum Role<'t> {
     Attachment,
     /// A message of the Maildir in this directory.
     Maildir(&'t str),
-    /// A file of this product in a Google Takeout, whose other files need no note each.
+    /// A file of the named Google product in a Takeout. Files of that product that cannot be imported are not reported one by one.
     Takeout(&'t str),
     /// The path says nothing about the file, so its content decides what it is.
     File,
@@ -154,7 +154,8 @@ impl<'t> Layout<'t> {
             common.truncate(equal.take_while(|(one, other)| *one == other).count());
         }
 
-        // More than the first level is skipped, as in home/jo/mail, only if an INBOX or a Maildir shows that the mail begins there.
+        // Skip more than one common leading directory, as in home/jo/mail, only if an INBOX or a Maildir shows that the mail begins below
+        // them.
         let is_inbox = |path: &&str| {
             let level = path.split('/').nth(common.len());
             level.is_some_and(|level| mbox_stem(level).eq_ignore_ascii_case("INBOX"))
@@ -175,7 +176,7 @@ impl<'t> Layout<'t> {
         self.root = common.last().unwrap_or(&self.root);
     }
 
-    /// Says that Angarium has made this archive.
+    /// Marks this archive as one that Angarium has exported.
     pub(crate) fn set_download(&mut self) {
         self.is_download = true;
         self.accounts.clear();

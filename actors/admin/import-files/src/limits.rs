@@ -50,7 +50,7 @@ impl Meter {
         self.size
     }
 
-    /// The share of [`Self::size`] that is done.
+    /// How many bytes of [`Self::size`] count as done in the progress report.
     pub(crate) fn done(&self) -> u64 {
         let passes = if self.is_read_twice.get() { 2 } else { 1 };
         self.size.min(self.read.get() / passes)

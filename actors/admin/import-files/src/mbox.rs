@@ -101,7 +101,7 @@ impl MboxFile<'_> {
         Ok(())
     }
 
-    /// Reports what precedes the first separator and is no message. Returns whether a message is left.
+    /// Reports the text before an mbox's first "From " line if that text is not a message. Returns whether a message remains in it.
     fn keep_first_message(&self, piece: &mut Piece, output: &mut Output<'_>) -> Result<bool, Failure> {
         let place = self.target.place;
         let starts = lines(&piece.text).scan(0, |end, line| Some(mem::replace(end, *end + line.len())));

@@ -38,7 +38,7 @@ pub(crate) struct Output<'s> {
     finished: u64,
     /// The meter of the current file on disk.
     pub(crate) meter: Rc<Meter>,
-    /// Whether the current path has given anything but notes.
+    /// Whether the current path has yielded any entry other than an informational note.
     has_result: bool,
     unknown: usize,
     /// How many files were skipped without a note of their own, by kind of file.
@@ -101,13 +101,13 @@ impl<'s> Output<'s> {
         *self.skipped.entry(group.to_owned()).or_default() += 1;
     }
 
-    /// Begins a file on disk, and ends the last one.
+    /// Starts counting the progress for the next file on disk, and counts the previous file as finished.
     pub(crate) fn begin_file(&mut self, size: u64) {
         self.finished += mem::replace(&mut self.meter, Meter::new(size)).size();
         self.show_progress();
     }
 
-    /// Ends a path that the user has named.
+    /// Finishes a path that the user has named: reports its skipped files, and reports if it had nothing to import.
     pub(crate) fn finish_path(&mut self, place: &str) -> Result<(), Failure> {
         self.begin_file(0);
         self.unknown = 0;
@@ -134,7 +134,7 @@ pub(crate) const UNKNOWN: &str =
     "it is not an mbox, a message, a calendar, vCards, CSV with known column titles, or an archive";
 const OTHERS: &str = "other files";
 
-/// For a reader that measures its progress in the current file itself.
+/// Lets a reader that measures its own progress within the current file use this output as its sink.
 impl Sink for Output<'_> {
     fn put(&mut self, entry: Entry) -> io::Result<()> {
         self.has_result |= !matches!(entry, Entry::Note(_));

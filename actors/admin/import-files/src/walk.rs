@@ -31,7 +31,7 @@ pub(crate) fn read_path(tree: Tree, into: &[String], output: &mut Output<'_>) ->
     result.map_err(|(Failure::Sink(why) | Failure::Source(why))| why)
 }
 
-/// Where a tree lies in the import.
+/// Where a directory or archive lies within the import: its target mailbox, and how deeply it is nested.
 struct Position<'i> {
     /// The levels of the target mailbox that the user has chosen.
     into: &'i [String],
@@ -41,7 +41,7 @@ struct Position<'i> {
     nesting: u8,
 }
 
-/// What the readers know of a tree.
+/// The state that the readers of all files in one directory or archive share.
 struct Walk<'t> {
     place: &'t str,
     shape: Shape,

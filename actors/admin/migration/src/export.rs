@@ -115,7 +115,8 @@ impl MailboxExport {
     }
 }
 
-/// Makes sure that a directory has nothing but this export.
+/// Creates the export directory and marks it. Fails if the directory has content other than an earlier export of this account in this
+/// format.
 fn claim(root: &Path, content: &str) -> io::Result<()> {
     // The directory is private, so that other users of the machine cannot read the mail.
     DirBuilder::new().recursive(true).mode(0o700).create(root)?;

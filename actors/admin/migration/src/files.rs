@@ -197,7 +197,7 @@ type Recognised = BTreeMap<&'static str, u64>;
 
 const MESSAGES: &str = "messages";
 
-/// Imports all entries. Without `items` it takes only mail.
+/// Imports all entries of the stream. If `items` is `None`, only mail is imported, and no events or contacts.
 async fn receive(
     mut frames: Receiver,
     importer: &mut Importer,

@@ -36,7 +36,7 @@ pub(crate) const MAX_MESSAGES: usize = 10_000_000;
 /// The most folders that an import's source may have.
 pub(crate) const MAX_FOLDERS: usize = 10_000;
 
-/// A hash of the place of a message in its source.
+/// A hash of a message's position in the import's source, by which a repeated import recognises the message.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Fingerprint(u64);
 
@@ -104,7 +104,7 @@ pub(crate) async fn run_or_plan<T: Send + 'static>(
     change.make(context, async { blocking(work).await }).await
 }
 
-/// Locks the account, and returns the work for a thread that may block.
+/// Locks the account against other imports and exports, and returns the import as a closure for a thread that may block.
 async fn prepare<T, F>(
     context: &AdminContext,
     call: &Call,

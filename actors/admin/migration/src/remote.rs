@@ -250,7 +250,8 @@ impl FolderCopier<'_> {
         Ok(())
     }
 
-    /// Finds out which of these messages are wanted. Removes the UIDs for which that is known.
+    /// Fetches the flags, date and size of these messages, and adds those that must be imported to `wanted`. Removes each answered UID
+    /// from `uids`.
     async fn describe(
         &mut self,
         client: &mut ImapClient,

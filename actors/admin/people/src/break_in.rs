@@ -122,7 +122,8 @@ async fn secure(context: AdminContext, call: Call, before: FoundAccount) -> Resu
         openings: found,
         mut endings,
     } = openings::find(&context, &call, &account).await?;
-    // Begin a new credential epoch only after the search, which must still list the credentials that the new epoch ends.
+    // Begin a new credential epoch, which invalidates the account's existing credentials, only after the search: the search must still
+    // list those credentials.
     notes.extend(begin_epoch(&context, &before).await?);
     hold_submitted(&context, &call, id).await?;
     // Use the server-wide context, because the tokens of an operator are not in the view of a tenant.

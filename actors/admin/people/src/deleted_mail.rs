@@ -55,7 +55,7 @@ struct Selection {
 }
 
 impl Selection {
-    /// The account, and the messages with their names, in the order of their deletion.
+    /// Reads the account and its deleted messages, each with the name of its record, in the order of their deletion.
     async fn read(
         self,
         context: &AdminContext,
@@ -306,7 +306,7 @@ impl Operation for MailUndelete {
     }
 }
 
-/// The mailbox with a name, which is created if it was deleted, too.
+/// Finds the mailbox with this name, or creates it if the mailbox was deleted too.
 async fn open(
     context: &AdminContext,
     owner: &FoundAccount,

@@ -61,7 +61,7 @@ enum Switch {
     Off,
 }
 
-/// A group with its account.
+/// Finds a group by its address, and returns its account, its profile and its group settings.
 async fn find(
     context: &AdminContext,
     address: &EmailAddress,
@@ -308,7 +308,7 @@ impl Operation for GroupSet {
     }
 }
 
-/// The options of `group set` for all that a group has.
+/// The command-line options of `group set` that reproduce all settings of a group.
 fn options(name: &str, group: &Group) -> String {
     let switches = [
         ("mailbox", group.has_mailbox),

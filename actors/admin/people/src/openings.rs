@@ -42,7 +42,7 @@ macro_rules! ways {
         impl Way {
             const ALL: &[Self] = &[$(Self::$name),+];
 
-            /// Searches the account for openings of this kind. Blocks.
+            /// Searches the account for openings of this kind: ways into the account, or out for its mail. Blocks.
             fn find(self, search: &mut Search<'_>) -> Result<(), Problem> {
                 match self { $(Self::$name => $find(search)),+ }
             }
@@ -107,7 +107,8 @@ impl Opening {
     }
 }
 
-/// A note that names what `account secure` has left to the owner. A narrow terminal cuts the table that has the details.
+/// A warning that names the kinds of access which `account secure` has not ended, and which the owner must check. It is needed because a
+/// narrow terminal cuts the table with the details.
 pub(crate) fn left_by_securing(openings: &[Opening], address: &str) -> Option<String> {
     let left = openings.iter().filter(|opening| opening.by_hand.is_some());
     let kinds = BTreeSet::from_iter(left.map(|opening| opening.kind));
@@ -124,11 +125,11 @@ pub(crate) fn left_by_securing(openings: &[Opening], address: &str) -> Option<St
 #[derive(Default)]
 pub(crate) struct Found {
     pub(crate) openings: Vec<Opening>,
-    /// The commands that end the openings which need no decision by the owner, except for tokens and queued mail.
+    /// The commands that close the ways into the account which need no decision by the owner, except for tokens and queued mail.
     pub(crate) endings: Vec<Command>,
 }
 
-/// What the function of a way reads, and where it puts what it finds.
+/// The input and the results of the search for ways into an account. Each [`Way`] has a function that gets this state.
 struct Search<'s> {
     view: &'s View,
     /// Reads collections in `view`.
@@ -141,8 +142,8 @@ struct Search<'s> {
     /// The number of the account's messages that wait in the queue.
     queued: usize,
     now: Timestamp,
-    /// What a suspension does to the openings that are found next. It is the default of their [`Way`], unless the search function
-    /// overrides it.
+    /// Whether a suspension closes the ways into the account that are found next. This is the default of their [`Way`], unless the search
+    /// function overrides it.
     while_suspended: WhileSuspended,
     found: &'s mut Found,
 }
@@ -182,7 +183,8 @@ pub(crate) async fn find(
     Ok(found)
 }
 
-/// A note on what a suspension does not stop. It cannot fail, because the suspension is done.
+/// A warning about the ways into an account that its suspension does not close. This function cannot fail, because the suspension is
+/// done.
 pub(crate) async fn left_by_suspension(
     context: &AdminContext,
     call: &Call,

@@ -32,7 +32,7 @@ async fn owner(context: &AdminContext, tenant: TenantId) -> Result<Option<FoundA
     }
 }
 
-/// The commands that create this group, in the first domain of the tenant.
+/// The commands that create the group account that owns a tenant's public folders, in the tenant's first domain.
 fn new_owner(
     context: &AdminContext,
     snapshot: &DirectorySnapshot,

@@ -87,7 +87,7 @@ struct SecuredAccount {
     epoch: AccessEpoch,
 }
 
-/// The two stores, and where each comparison puts what it finds.
+/// The restored store and the newer store that are compared, and the plan that collects the findings.
 struct Comparison<'c> {
     restored: &'c View,
     newer: &'c View,

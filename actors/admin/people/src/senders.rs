@@ -42,9 +42,10 @@ impl Word for SenderPattern {
 /// Whose rules a request is about.
 struct Whose {
     scope: SenderScope,
-    /// The name of the rules' owner, for the text of a receipt.
+    /// The name of the rules' owner, for the description of the change in the audit log.
     name: String,
-    /// The parts from which a command line on these rules is built: its verb follows the first part, and the sender follows the second.
+    /// The fixed parts of a command line for these rules. The verb, such as `allow`, goes after the first part, and the sender after the
+    /// second.
     words: (&'static str, String),
 }
 

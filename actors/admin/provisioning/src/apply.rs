@@ -115,7 +115,7 @@ impl Writer<'_> {
         self.flush().await
     }
 
-    /// Adds the commands that are slow to make, or that depend on the steps before.
+    /// Adds to a step the commands that are slow to make, or that depend on the result of earlier steps, such as those for a rename.
     async fn complete(&mut self, step: &mut Step) -> Result<(), Problem> {
         let (tenant, account) = (step.tenant, step.account);
 

@@ -29,7 +29,7 @@ pub(crate) struct Entry {
     pub(crate) quota: Option<Quota>,
     pub(crate) is_active: Option<bool>,
     pub(crate) password: GivenPassword,
-    /// Set for a group: where its mail goes, if it is new.
+    /// Set if the entry is a group. The value says where the group's mail goes if the group is newly created.
     pub(crate) group: Option<GroupMail>,
     /// The keys of the groups that the entry is a direct member of.
     pub(crate) groups: Option<BTreeSet<String>>,
@@ -85,14 +85,14 @@ pub(crate) enum Source {
     },
 }
 
-/// The name of the SCIM client in the origins of accounts.
+/// The source name that is recorded in the accounts that a SCIM client has created.
 pub(crate) const SCIM: &str = "scim";
 
 /// The origin of a user that the SCIM client has deleted. The origin stays, so that a namesake does not get the account.
 pub(crate) const DELETED_BY_SCIM: &str = "scim (deleted)";
 
 impl Source {
-    /// The source's name in the origins of its accounts, and the tenant of those accounts. `None` for a file.
+    /// The name that this source records in the accounts that it manages, and the tenant of those accounts. `None` for a file.
     pub(crate) fn owner(&self) -> Option<(&str, TenantId)> {
         match self {
             Self::File => None,

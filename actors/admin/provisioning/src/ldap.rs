@@ -178,7 +178,7 @@ impl Objects {
         Ok(Some(entry))
     }
 
-    /// The members of a group that is not synchronised count for the groups that it is in.
+    /// Fills in the groups of each entry. The members of a group that is not synchronised count as members of the groups that contain it.
     fn add_memberships(&self, positions: &HashMap<String, usize>, reading: &mut Reading) {
         let entries = &mut reading.entries;
         let groups = HashMap::<_, _>::from_iter(

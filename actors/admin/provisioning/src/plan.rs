@@ -49,7 +49,8 @@ struct Planner<'a> {
     groups: HashMap<&'a str, (TenantId, AccountId)>,
     /// The lookup keys of the addresses that entries have taken so far.
     claimed: HashSet<String>,
-    /// The addresses that may still have something of an earlier holder, by tenant. A tenant's addresses are read when first needed.
+    /// The addresses that may still have leftovers of an earlier account, such as aliases, by tenant. A tenant's addresses are read when
+    /// first needed.
     used_addresses: HashMap<TenantId, HashSet<String>>,
     /// Whether people may be suspended, and taken out of groups.
     may_remove: bool,
@@ -204,7 +205,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Whether the source decides who is in a group. It also clears away groups that were deleted for good.
+    /// Whether the source decides who is a member of a group. Also true for a group that was deleted for good, so that its memberships
+    /// are cleared away.
     fn manages(&self, tenant: TenantId, group: AccountId) -> Result<bool, Problem> {
         let Some(profile) = self.snapshot.profile(group) else {
             return Ok(read::account_state(self.view, tenant, group)?.is_none());

@@ -51,7 +51,7 @@ impl SyncReport {
         }
     }
 
-    /// Adds what a source has found wrong, before the problems of the plan.
+    /// Adds the problems and remarks from reading the source to this report, before those of the plan.
     pub(crate) fn after(mut self, reading: Self) -> Self {
         self.failed += reading.failed;
         self.problems.splice(..0, reading.problems);

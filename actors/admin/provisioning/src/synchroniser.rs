@@ -130,7 +130,7 @@ async fn tenant_of(context: &AdminContext, config: &DirectoryConfig) -> Result<T
     found.ok_or_else(|| Problem::failed("it has no domains"))
 }
 
-/// Remembers the result of a run, and logs what is new.
+/// Stores the result of a synchronisation for `directory status`, and logs its changes and any new problem.
 pub(crate) fn record(context: &AdminContext, name: &str, result: Result<&SyncReport, &Problem>) {
     let last = LastRun {
         at: context.clock.timestamp(),

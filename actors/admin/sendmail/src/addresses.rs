@@ -155,7 +155,7 @@ impl<'a> User<'a> {
         })
     }
 
-    /// Tells the user that its own address is used instead of another.
+    /// The warning that the user's own address is used as the sender, instead of an address of another server.
     pub(crate) fn replaced(&self, foreign: &EmailAddress) -> String {
         format!(
             "{foreign} is not an address of this server: sending as {}",

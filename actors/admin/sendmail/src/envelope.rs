@@ -101,7 +101,7 @@ impl Prepared {
         })
     }
 
-    /// The message for some of its recipients.
+    /// Builds the submission of this message for the recipients `to`.
     pub(crate) fn mail(&self, user: &User<'_>, to: Vec<EmailAddress>) -> DirectMail {
         let mut parameters = vec![self.mail_parameters.clone()];
         parameters.extend(to.iter().map(|_| self.recipient_parameters.clone()));
@@ -195,7 +195,7 @@ fn recipients(
     Ok(recipients)
 }
 
-/// An element of a list as its user would recognise it; `None` for the marks of a group.
+/// Formats an element of an address list as the user would recognise it. `None` for the start or the end of an address group.
 fn shown(element: &ImapAddress) -> Option<String> {
     match element {
         ImapAddress::Mailbox {

@@ -64,14 +64,14 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 pub struct LocalMail {
     /// The configuration, the store and the operations.
     pub admin: AdminContext,
-    /// Makes what a submission session needs.
+    /// Builds the services that an SMTP submission session needs, from the current configuration.
     pub submission: Arc<dyn Fn(&Config) -> Parts + Send + Sync>,
     /// The directory in which mail waits while it cannot be submitted.
     pub spool: Spool,
 }
 
 impl LocalMail {
-    /// What a session of a user needs, with its login.
+    /// Builds the services and the login for an SMTP submission session of the Unix user `uid`.
     ///
     /// # Errors
     /// Fails with the reason if the user cannot be looked up at present.

@@ -38,7 +38,7 @@ pub struct Pickup;
 /// The state of the pickup actor.
 pub struct State {
     mail: LocalMail,
-    /// The files of this round, the oldest last.
+    /// The spool files that are still to be tried in this round, the oldest last.
     due: Vec<String>,
     waiting: HashMap<String, Waiting>,
     /// Why the spool cannot be used.

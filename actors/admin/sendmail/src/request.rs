@@ -101,8 +101,8 @@ impl Submission {
         Timestamp::from_millis(self.created)
     }
 
-    /// The id of one of this request's commands to the store, which is the same in each attempt. Outcomes expire by the time in their
-    /// id.
+    /// The id of one of this request's store commands. The id is the same in each attempt, so the store applies the command only once.
+    /// The store forgets a command's outcome at the time in its id.
     pub(crate) fn command(&self, number: u64) -> CommandId {
         let tail = self.random.wrapping_add(number);
         CommandId::new(Id::compose(self.created() + REMEMBERED, NodeId::new(0), tail))
@@ -121,7 +121,7 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// The answer that nothing was done.
+    /// An answer that reports a failure, with its exit code and error message.
     pub fn failure(exit: u8, why: impl Into<String>) -> Self {
         Self {
             exit,

@@ -24,7 +24,8 @@ use crate::{
 /// How far in the future a request may be dated. The store remembers the request's commands for that much longer.
 const MAX_AHEAD: Duration = Duration::from_hours(24);
 
-/// The number of the group of all recipients. The group of a single recipient has that recipient's position plus one.
+/// The number that stands for the group of all recipients in command ids. A group with a single recipient has that recipient's position
+/// plus one.
 const ALL: u64 = 0;
 
 /// The store commands that are sent for a group of recipients.
@@ -79,7 +80,7 @@ pub(crate) struct Attempt<'a> {
     /// trusted.
     pub(crate) written: Timestamp,
     pub(crate) occasion: Occasion,
-    /// Whether a recipient had to wait in an earlier attempt.
+    /// Whether a recipient was deferred in an earlier attempt, so that each recipient now gets a message of its own.
     pub(crate) is_split: bool,
     pub(crate) settings: &'a Settings,
 }
@@ -364,7 +365,8 @@ impl Sending<'_> {
         Ok(outcome.map_err(|why| why.to_string())?.is_some())
     }
 
-    /// Gives the acceptance of a message the id of a step, so that the store keeps its outcome and applies it once.
+    /// Gives the store command that accepts a message a fixed id for this group of recipients and this step, so that the store applies
+    /// the command only once.
     fn once(&self, group: u64, step: Step) -> ExtraCommands {
         let id = self.command(group, step);
         Box::new(move |_| (id, Vec::new()))

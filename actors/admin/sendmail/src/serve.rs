@@ -65,14 +65,14 @@ async fn answer(
         Request::Verify(submission) => attempt(submission).verify(mail).await,
         Request::List => queue::list(mail, peer).await,
         Request::Flush => {
-            // If the actor is being restarted, it begins with a round anyway.
+            // Ignore a failure: if the pickup actor is being restarted, it tries all spool files at its start anyway.
             let _ = pickup.cast(pickup::Msg::Flush);
             queue::flush(mail, peer).await
         }
     }
 }
 
-/// The request, and as much of its text as a message may have.
+/// Reads a request and its message text. The text is cut off at `smtp.max_message_size`.
 async fn read(stream: &mut UnixStream, settings: &Settings) -> io::Result<(Request, Vec<u8>)> {
     let mut stream = BufReader::new(stream);
     let mut head = Vec::new();

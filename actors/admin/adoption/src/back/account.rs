@@ -32,17 +32,17 @@ pub(super) type Guids = BTreeMap<String, String>;
 pub(super) struct Account<'a> {
     pub(super) server: &'a Server,
     pub(super) dovecot: &'a Dovecot,
-    /// The account's address on the server, which is not the user's after a renaming.
+    /// The account's address on the new server. It differs from the Dovecot user's address if the account was renamed.
     pub(super) address: &'a str,
     pub(super) user: &'a User,
-    /// Whether this stands for the public folders, which this user only serves to open, and not for the user's own mail.
+    /// Whether the public folders are copied instead of the user's own mail. The user is then needed only to open them.
     pub(super) is_public: bool,
 }
 
 /// What was added to Dovecot, and what is left to do there.
 #[derive(Default)]
 pub(super) struct Brought {
-    /// The state of the account that Dovecot now has.
+    /// The version of the account's contents that was copied to Dovecot, for detecting later changes.
     version: Vec<(String, String, u64)>,
     pub(super) added: usize,
     pub(super) flagged: usize,
@@ -60,7 +60,7 @@ pub(super) struct Brought {
 struct Cleanup {
     folder: OldFolder,
     deleted: BTreeSet<u32>,
-    /// Messages that get new UIDs, because clients have seen other messages under these on the new server.
+    /// The messages that get new UIDs on Dovecot, because clients have seen other messages under the same UIDs on the new server.
     renumbered: BTreeSet<u32>,
     /// Whether its user has deleted the folder.
     is_gone: bool,
@@ -95,7 +95,8 @@ impl<'a> Account<'a> {
         Folders::list(self.dovecot.writer(self.user)?, self.is_public)
     }
 
-    /// Finds the folders that were copied. It changes no message or folder, and does beforehand what needs no closed ports.
+    /// Finds the GUIDs of the Dovecot folders from which the account was copied. Changes no message or folder, and does in advance the
+    /// work that needs no closed ports.
     pub(super) fn find_origins(&self) -> anyhow::Result<Guids> {
         let contents = self.contents()?;
         let folders = self.folders()?;
@@ -263,7 +264,7 @@ impl Brought {
         }
     }
 
-    /// Plans the end of the copied folders whose names the account no longer has, the deepest first.
+    /// Plans the removal of the Dovecot folders that were once copied, and whose names the account no longer has. The deepest come first.
     fn record_gone_folders(
         &mut self,
         folders: &mut Folders<'_>,
@@ -383,7 +384,8 @@ fn version_of(contents: &AccountContents) -> Vec<(String, String, u64)> {
         .collect()
 }
 
-/// The answers to UIDL that the new server has made up itself, by the UID on Dovecot. Mirrored messages have kept Dovecot's.
+/// The POP3 unique-ids (UIDL) that the new server has generated, by the message's UID on Dovecot. Messages that were copied from Dovecot
+/// have kept Dovecot's ids, and are left out.
 fn unique_ids(inbox: &CurrentMailbox, copied: &Copied) -> BTreeMap<u32, String> {
     let own = inbox.messages.iter().filter(|message| !message.is_mirrored);
     let own = BTreeSet::from_iter(own.map(|message| message.uid));

@@ -95,7 +95,7 @@ impl<'d> Folders<'d> {
         Ok(())
     }
 
-    /// The written names in the answer to LIST or LSUB, without those that are only a level.
+    /// The folder names in the answer to LIST or LSUB, as Dovecot writes them, without those that cannot be selected.
     fn listed(&mut self, command: &str) -> anyhow::Result<Vec<String>> {
         let responses = self.session.run(format!("{command} \"\" *"))?;
         let folders = responses.iter().filter(|response| {

@@ -102,7 +102,8 @@ impl<'a> Accounts<'a> {
                 }
             }
 
-            // A delivery that was under way, or mail that was fetched from a provider, may have come since.
+            // Copy again the accounts that have changed meanwhile, by a delivery that was under way or by mail that was fetched from a
+            // provider.
             let changed = done.extract_if(.., |(account, brought)| !account.is_unchanged(brought));
             due = changed.map(|(account, _)| account).collect();
             if due.is_empty() {

@@ -25,7 +25,8 @@ pub(super) struct FolderCopy<'c, 'd> {
     pub(super) mailbox: &'c CurrentMailbox,
     pub(super) folders: &'c mut Folders<'d>,
     pub(super) folder: OldFolder,
-    /// Whether the mailbox was copied from this very folder, so that its mirrored messages have the same UIDs there.
+    /// Whether the mailbox was originally copied from this Dovecot folder, so that the messages from that copy have the same UIDs on both
+    /// sides.
     pub(super) is_origin: bool,
     /// Whether the original copy from Dovecot may have left keywords out, which must then stay on Dovecot.
     pub(super) keeps_keywords: bool,
@@ -44,7 +45,8 @@ pub(super) struct Copied {
     pub(super) failures: Vec<(u32, String)>,
 }
 
-/// A message of Dovecot that may be one which an earlier run has added, or which came to the new server as late mail.
+/// A message on Dovecot that may equal one on the new server: an earlier run may have added it, or it was copied to the new server after
+/// the switch.
 struct Candidate {
     received: Option<u64>,
     digest: Option<blake3::Hash>,
@@ -182,7 +184,7 @@ impl FolderCopy<'_, '_> {
             }
         }
 
-        // A message that cannot have its own UID must get none that clients know as another message's.
+        // If the message cannot keep its UID on Dovecot, give it a UID that clients have never seen for another message.
         let is_free = message.uid >= self.folder.uid_next;
         self.raise_uid_next(if is_free {
             message.uid
@@ -269,7 +271,8 @@ impl FolderCopy<'_, '_> {
     }
 }
 
-/// Lets each later change be newer than all that clients have seen on the new server. RFC 7162 §3.1
+/// Raises the folder's HIGHESTMODSEQ on Dovecot, so that each later change is newer than all that clients have seen on the new server.
+/// RFC 7162 §3.1
 pub(super) fn raise_modseq(
     folders: &Folders<'_>,
     folder: &OldFolder,

@@ -120,7 +120,7 @@ impl<'u> Owners<'u> {
                     );
                 }
                 (None, Some(user)) => {
-                    // A mirror has no recorded id if its user was added to the old site during the switch.
+                    // An account that was copied from Dovecot has no recorded id if its user was added to the old site during the switch.
                     if !mirrored.contains(address) || adopted.values().any(|id| *id == account.id) {
                         plan.impossible(
                             format!("owner:{address}"),

@@ -28,8 +28,8 @@ pub(super) enum Bearer {
 }
 
 impl Dovecot {
-    /// Gives each account the names with which its user could log in. `further` are names from elsewhere, such as the logs.
-    /// The plan must have its domains and aliases. `domain` is that of logins without one.
+    /// Plans, for each account, the further login names that its user had. `further` are candidates from elsewhere, such as the logs. The
+    /// plan must already have its domains and aliases. `domain` is the default domain of logins.
     pub(crate) fn plan_login_names(
         &self,
         plan: &mut Plan,
@@ -75,7 +75,8 @@ impl Dovecot {
                     continue;
                 }
 
-                // Where Dovecot ignores the domain, a user has a name in each domain, and uses hardly any of them.
+                // A name that was only guessed is no real loss: where Dovecot ignores the domain, a user has a name in each domain, and
+                // uses hardly any of them.
                 let verdict = if guessed.contains(&name) {
                     Verdict::Changed
                 } else {
@@ -151,7 +152,7 @@ impl Dovecot {
 
             let answer = answers.get(name);
             let is_confirmed = matches!(answer, Some(Answer::LogsIn(_)));
-            // If the lookup finds a user but not this name of theirs, the name only receives mail.
+            // If the password lookup finds the user but not this name, the name only receives mail, and is no login name.
             let is_refuted = |index: usize| {
                 answer == Some(&Answer::Missing)
                     && users
@@ -169,7 +170,8 @@ impl Dovecot {
         Ok(bearers)
     }
 
-    /// The best answer for each name among all services. Empty if Dovecot has not been able to tell about any user.
+    /// Looks up each name for one service after the other (IMAP, POP3 and so on), until a service admits it. Empty if Dovecot could not
+    /// tell for any user whether they may log in.
     fn ask_any_service(&self, users: &[User], names: &[&str]) -> anyhow::Result<BTreeMap<String, Answer>> {
         let mut answers = BTreeMap::new();
         if users.iter().all(|user| user.admission == Admission::Unknown) {

@@ -32,11 +32,11 @@ pub(super) enum Answer {
     LogsIn(String),
     /// The name has the field `nologin`.
     Locked,
-    /// No database has the name. [`Misses`] says what that means.
+    /// No password database has the name. [`Misses`] says whether that rules out a login.
     Missing,
 }
 
-/// What it means if a lookup does not find a name.
+/// Whether a name that a password lookup does not find is certain to be unable to log in.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Misses {
     #[default]
@@ -54,7 +54,7 @@ impl Dovecot {
         services
     }
 
-    /// Whether each of these names may log in. All are unknown unless Dovecot admits one of them.
+    /// Asks Dovecot whether each of these names may log in. If Dovecot admits none of them, the result for all is "unknown".
     pub(crate) fn admissions(&self, names: &[&str]) -> anyhow::Result<BTreeMap<String, Admission>> {
         let mut users = Vec::from_iter(names.iter().map(|&name| User {
             login: name.to_owned(),
@@ -67,7 +67,7 @@ impl Dovecot {
             .collect())
     }
 
-    /// Sets the admission of each user, and the services that refuse them.
+    /// Asks Dovecot whether each user may log in, and records the answer and the services that refuse the user.
     pub(super) fn ask_admissions(&self, users: &mut [User], misses: Misses) -> anyhow::Result<()> {
         if !self.answers_lookups(users)? {
             return Ok(());

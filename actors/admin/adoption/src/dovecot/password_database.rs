@@ -38,7 +38,7 @@ pub(super) struct PasswordDatabase {
     query: String,
     /// The default password scheme, for hashes that name none.
     scheme: String,
-    /// The column or attribute of each field.
+    /// The SQL column or LDAP attribute for each of Dovecot's fields, such as `password`.
     sources: Settings,
 }
 
@@ -149,7 +149,7 @@ impl Source<'_> {
             settings.entry(name.to_owned()).or_insert(value.to_owned());
         }
 
-        // Dovecot 2.4 has a section with the name of the host.
+        // In Dovecot 2.4, the connection settings are in a section that is named after the database's host.
         for list in [kind.to_owned(), format!("{}/{kind}", self.section)] {
             let Some(host) = self.dovecot.sections(&list).next() else {
                 continue;
@@ -194,7 +194,8 @@ impl Source<'_> {
         let mut sources = Settings::from([("password".to_owned(), "userPassword".to_owned())]);
         let attributes = self.get("pass_attrs", "");
         for field in RESTRICTIONS.into_iter().chain(["password"]) {
-            // `userPassword=password`, `=password=%{ldap:userPassword}`, or that template in the block `fields`.
+            // The attribute for a field is written as `userPassword=password`, as `=password=%{ldap:userPassword}`, or with the same
+            // template in the block `fields`.
             let of_list = attributes.split(',').map(str::trim).find_map(|pair| {
                 pair.strip_suffix(&format!("={field}"))
                     .or(pair.strip_prefix(&format!("={field}=")))

@@ -65,12 +65,13 @@ pub(super) struct Passwords {
     pub(super) stored: BTreeSet<String>,
     pub(super) denied: BTreeSet<String>,
     pub(super) masters: BTreeSet<String>,
-    /// Whether a query was run, and (next field) whether a database could not be read. If all databases were read, an unknown login is
-    /// barred.
+    /// Whether an SQL or LDAP query was run. The next field says whether a database could not be read. If all databases were read, an
+    /// unknown login is barred.
     pub(super) has_query: bool,
     pub(super) is_incomplete: bool,
     pub(super) misses: Misses,
-    /// The databases whose bans this command cannot read, each with the loss if Dovecot cannot be asked about them either.
+    /// The plan's items for the password databases in which this command cannot see who is locked out. Each has the loss to report if
+    /// Dovecot cannot be asked either.
     pub(super) unread: Vec<(ItemId, &'static str)>,
 }
 
@@ -123,7 +124,8 @@ impl Dovecot {
             } else if let Err(error) = self.query_passwords(&section, logins, &mut passwords) {
                 passwords.is_incomplete = true;
                 if has_file {
-                    // An export also has the users who may not log in.
+                    // The file of `--logins` is an export that also lists users who may not log in, so it does not show who is locked
+                    // out.
                     let item = plan.changed(
                         name,
                         "the passwords come from --logins; a later change in the old database is not seen",
@@ -184,7 +186,7 @@ impl Dovecot {
         })
     }
 
-    /// Settings of a password database that refuse users whom it has.
+    /// Adds to the plan the settings by which a password database refuses some of its own users.
     fn plan_conditions(&self, plan: &mut Plan, name: &str, section: &str) {
         let mut conditions = Vec::new();
         for field in RESTRICTIONS {

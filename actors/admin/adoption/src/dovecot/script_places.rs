@@ -30,7 +30,7 @@ pub(super) struct Places {
     /// `None` if the user's own scripts are no files.
     pub(super) active_file: Option<Location>,
     pub(super) default: Option<Location>,
-    /// The name under which the default appears among the user's own scripts, if it does.
+    /// The name under which the default Sieve script is listed among the user's own scripts, if it is listed.
     pub(super) default_name: Option<String>,
     /// The locations for `include :global`, each with the name of its setting.
     pub(super) included: Vec<(String, Location)>,
@@ -97,7 +97,7 @@ impl Dovecot {
             let value = value.map_or(self.get(&format!("plugin/{name}")), String::as_str);
             Some(value.to_owned()).filter(|value| !value.is_empty())
         };
-        // The settings are numbered from the second on, and the first gap ends them.
+        // The settings are named like `sieve_before`, `sieve_before2` and so on. The first missing number ends the sequence.
         let sequence = |first: &str| {
             let names =
                 std::iter::once(first.to_owned()).chain((2..).map(|number| format!("{first}{number}")));

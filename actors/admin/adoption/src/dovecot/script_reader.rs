@@ -121,7 +121,7 @@ impl Dovecot {
         Ok(scripts)
     }
 
-    /// For each user the single scripts at their location, with paths that have no variables.
+    /// For each user, lists the individual Sieve scripts at that user's location, with the variables in their paths expanded.
     fn find_scripts(
         &self,
         users: &[&User],
@@ -228,7 +228,8 @@ impl Dovecot {
         Ok(sources)
     }
 
-    /// Reads a script as the default of an empty storage. In Dovecot 2.4, `section` is the `sieve_script` that becomes the default.
+    /// Makes `doveadm` read a Sieve script, by presenting it as the default script of an empty script storage. In Dovecot 2.4, `section`
+    /// is the `sieve_script` that becomes the default.
     fn get_default(
         &self,
         users: &[&User],

@@ -23,7 +23,7 @@ use crate::{
     step::Step,
 };
 
-/// The most scripts of one user at one place. Each needs a global script, and a server has at most 100.
+/// The most Sieve scripts of one user in one setting such as `sieve_before`. Each needs a global script, and a server has at most 100.
 const MAX_SCRIPTS_AT_PLACE: usize = 10;
 
 /// A script that runs, with the folders that must exist for it.
@@ -174,7 +174,8 @@ impl Dovecot {
         Ok(running)
     }
 
-    /// A place in the sequence where users have scripts of their own. `locations` has one entry for each user.
+    /// Plans one position in the sequence of Sieve scripts, such as `sieve_before2`, at which users have scripts of their own.
+    /// `locations` has one entry for each user.
     fn plan_place(
         &self,
         plan: &mut Plan,
@@ -407,7 +408,7 @@ impl Dovecot {
     }
 }
 
-/// A place in the sequence of scripts.
+/// A position in the sequence of Sieve scripts that Dovecot runs, such as `sieve_before2`.
 #[derive(Clone, Copy)]
 struct Place {
     stage: &'static str,

@@ -135,7 +135,7 @@ impl<'d> Sessions<'d> {
         Ok(statuses)
     }
 
-    /// The fixed beginnings of the names in some namespaces, by their type and location.
+    /// The prefixes, up to their first variable, of the IMAP namespaces whose type and location `is_meant` accepts.
     fn prefixes(&self, is_meant: impl Fn(&str, &str) -> bool) -> Vec<String> {
         let namespaces = self
             .dovecot
@@ -192,7 +192,8 @@ impl<'d> Sessions<'d> {
         copy.run(&readers, |address| self.job(address, &[]))
     }
 
-    /// After the finish: adds any mail that is missing, and what these accounts have read in the folders of others at the last moment.
+    /// Copies once more after the switch: adds any mail that is missing, and the last `\Seen` flags that these accounts have set in the
+    /// folders of others.
     pub(crate) fn copy_late(&self, copy: &mut MailCopy<'_>, accounts: &[String]) -> anyhow::Result<()> {
         copy.run(accounts, |address| {
             let mut job = self.job(address, &[])?;
@@ -249,7 +250,8 @@ impl<'d> Sessions<'d> {
                 {
                     let folder = field(&row, "mailbox");
                     if prefixes.iter().any(|prefix| folder.starts_with(prefix)) {
-                        // A level that only has children has no ACL. Neither has the copy of a folder whose ACL cannot be read.
+                        // Use an empty ACL for a name that is only the parent of other folders, and for a folder whose ACL cannot be
+                        // read.
                         rights.insert(folder.to_owned(), self.rights(user, folder).unwrap_or_default());
                     }
                 }
@@ -369,7 +371,7 @@ impl<'d> Sessions<'d> {
 }
 
 impl Dovecot {
-    /// `imap` or `pop3` on a pipe, for a user.
+    /// The command that runs Dovecot's `imap` or `pop3` as a user, speaking the protocol on standard input and output.
     pub(super) fn session(&self, protocol: &str, user: &User, options: &[&str]) -> Command {
         let program = format!("{}/{protocol}", self.get("libexec_dir"));
         if user.hidden_from.contains(protocol) {

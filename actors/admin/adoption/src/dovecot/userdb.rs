@@ -23,14 +23,15 @@ pub(super) enum Entry {
     /// No service finds the user, who therefore has no mailbox.
     #[default]
     Missing,
-    /// The user's fields are those that this service gets.
+    /// The lookup for this service, such as `imap`, has found the user and supplied the user's fields.
     FoundFor(&'static str),
     /// The lookup has failed, with Dovecot's reason.
     Failed(String),
 }
 
 impl Dovecot {
-    /// Sets the entry and the fields of each user, and the services from which they are hidden.
+    /// Looks up each user in Dovecot's user database. Records the result, the user's fields, and the services whose lookups do not find
+    /// the user.
     pub(super) fn look_up(&self, users: &mut [User]) -> anyhow::Result<()> {
         let mut services = vec!["doveadm", "imap"];
         services.extend(self.has_protocol("pop3").then_some("pop3"));
@@ -93,7 +94,7 @@ impl Dovecot {
         Ok(())
     }
 
-    /// A setting with variables, as Dovecot expands it for each of these users. They must have an entry.
+    /// Lets Dovecot expand the variables in a setting for each of these users. The user database must have found all of them.
     pub(super) fn expand(&self, template: &str, users: &[&User]) -> anyhow::Result<Vec<String>> {
         if !template.contains('%') {
             return Ok(vec![template.to_owned(); users.len()]);

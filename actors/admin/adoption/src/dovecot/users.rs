@@ -155,7 +155,7 @@ impl Dovecot {
         Ok(users)
     }
 
-    /// What the password databases say, and then the rows of `--logins`.
+    /// Reads Dovecot's password databases, and then adds the rows of the `--logins` file.
     fn passwords_with(
         &self,
         plan: &mut Plan,
@@ -254,7 +254,8 @@ impl Dovecot {
         Ok(())
     }
 
-    /// A site may list a user by the address, and take only another name at a login. The account gets what that name has.
+    /// Copies the password and the login restrictions of the name `other` to `user`. A site may list a user by address, but accept only
+    /// another name at login.
     fn take_login_of(&self, user: &mut User, mut other: User, misses: Misses) -> anyhow::Result<()> {
         self.ask_admissions(std::slice::from_mut(&mut other), misses)?;
 
@@ -362,7 +363,7 @@ impl Dovecot {
 }
 
 impl Passwords {
-    /// What the password databases have about a login. `domain` is that of logins without one.
+    /// Builds a user from what the password databases know about a login. `domain` is the default domain of logins.
     fn user(&self, login: &str, domain: &str) -> User {
         let key = login.to_lowercase();
         let short = login.split('@').next().unwrap_or_default();

@@ -1,4 +1,5 @@
-//! Changes a user's mail on Dovecot, for the way back. Dovecot's `imap` runs on a pipe, and `doveadm` sets what IMAP cannot.
+//! Changes a user's mail on Dovecot, for the rollback (`adopt --back`). Dovecot's `imap` runs on a pipe, and `doveadm` sets what IMAP
+//! cannot.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -82,14 +82,15 @@ struct Handling {
     /// The pipes and files that the mail is delivered to.
     commands: BTreeSet<String>,
     discards: bool,
-    /// Whether the address's mail goes to a mailbox or a server for which there is no alias. The comparison of both sites judges that.
+    /// Whether the address's mail goes to a mailbox or a server that no alias can express. The later comparison of the old and the new
+    /// server reports that.
     goes_elsewhere: bool,
     /// Why Exim cannot tell now.
     doubt: Option<String>,
 }
 
 impl Handling {
-    /// Leaves out the targets to which an account among the targets forwards. They would get the mail twice.
+    /// Removes each target to which another target account forwards anyway, because it would get the mail twice.
     fn drop_forwarded(&mut self, address: &str, targets_of_accounts: &BTreeMap<String, BTreeSet<String>>) {
         for account in self.targets.clone() {
             if account != address
@@ -207,7 +208,8 @@ fn plan_domain(
     let item = plan.kept(format!("domain:{name}"), "a local domain");
     plan.step(item, Step::Domain { domain: name.clone() });
 
-    // The unknown address may bounce in the other domain, so its targets do not show this.
+    // Detect an alias domain by the first address to which Exim rewrites an unknown address. The final targets would not show it, because
+    // the mail may bounce in the other domain.
     let unknown = domain.unknown_address();
     let steps = domain
         .deliveries(&unknown)

@@ -32,7 +32,7 @@ pub(super) struct Domain {
     pub(super) name: String,
     pub(super) is_local: bool,
     pub(super) trace: Trace,
-    /// The candidates that a file has as whole addresses.
+    /// The candidate addresses that one of Exim's files lists in full, with their domain.
     pub(super) listed: BTreeSet<String>,
 }
 
@@ -47,7 +47,7 @@ impl Domain {
     }
 }
 
-/// What the questions about all domains have in common.
+/// The state that is shared while Exim is asked about the addresses of each domain.
 struct Search<'s> {
     exim: &'s Exim,
     accounts: &'s Accounts,
@@ -157,7 +157,7 @@ impl Exim {
             found.extend(words(router.get("route_list")));
         }
 
-        // Exim has looked for a foreign domain in every file that lists domains.
+        // Route an outside address. That makes Exim search every file that lists domains, and so reveals those files.
         let mut trace = Trace::default();
         self.trace(OUTSIDER, &[OUTSIDER.to_owned()], &mut trace)?;
         found.extend(
@@ -287,7 +287,7 @@ fn words_and_files(list: &str) -> Vec<String> {
     let mut found = Vec::new();
     for word in words(list) {
         if word.starts_with('/') {
-            // A path that a variable continues is no file yet.
+            // Skip a path that is followed by a variable, because it is only the beginning of a file name.
             if !list.contains(&format!("{word}$")) {
                 found.extend(keys(Path::new(&word)));
             }

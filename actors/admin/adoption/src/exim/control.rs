@@ -75,7 +75,7 @@ impl Exim {
 
     /// Returns when no process receives or delivers a message, and none is left that could begin with one by itself.
     pub(super) fn wait_for_deliveries(&self) -> anyhow::Result<()> {
-        // A process that has received a message starts another for its delivery, so one look can fall between the two.
+        // Check twice: a process that has received a message starts another for the delivery, and a single check could miss both.
         let has_ended = wait_until(DELIVERY_TIME, || {
             self.end_idle_processes() == 0 && self.end_idle_processes() == 0
         });

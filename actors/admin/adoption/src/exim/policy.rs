@@ -196,7 +196,7 @@ impl Exim {
             }
         }
 
-        // The account of the relay must not make a domain local that was not.
+        // Put the account for the trusted networks into a domain that is local already, so that it makes no further domain local.
         let of_account = domains
             .iter()
             .find(|domain| format!(".{}", self.default_domain).ends_with(&format!(".{}", domain.name)))
@@ -278,7 +278,7 @@ impl Exim {
         }
     }
 
-    /// What Exim does to a message after it has accepted it.
+    /// Adds to the plan the rules that Exim applies to a message after accepting it, such as the system filter.
     fn plan_message_rules(&self, plan: &mut Plan, domains: &[&Domain]) -> anyhow::Result<()> {
         let written = self.options.get("system_filter");
         match self.expand_one(written.to_owned(), OUTSIDER)? {
@@ -387,7 +387,8 @@ fn plan_filters(plan: &mut Plan, domains: &[&Domain]) {
     }
 }
 
-/// Tables whose addresses cannot be listed. Only those that are known from elsewhere were asked about.
+/// Reports the lookup tables of Exim whose addresses cannot be listed. Only addresses that are known from elsewhere were tested against
+/// them.
 fn plan_unlisted_tables(plan: &mut Plan, domains: &[&Domain]) {
     let sources = || domains.iter().map(|domain| &domain.trace.sources);
     for kind in BTreeSet::from_iter(sources().flat_map(|sources| &sources.databases)) {

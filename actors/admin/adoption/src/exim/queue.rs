@@ -164,7 +164,8 @@ impl Exim {
         })
     }
 
-    /// The recipient itself if none of its addresses has got the message, and else the addresses that have not got it.
+    /// The addresses that still need a queued message for one recipient: the recipient itself if nothing was delivered for it, and
+    /// otherwise the undelivered addresses that it expands to.
     fn remaining_addresses(&self, message: &Queued, recipient: &str) -> anyhow::Result<Vec<String>> {
         if message.served.is_empty() {
             return Ok(vec![recipient.to_owned()]);

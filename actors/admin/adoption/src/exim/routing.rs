@@ -40,7 +40,7 @@ pub(super) struct Delivery {
     /// The names of the hosts, each with its port if the router has set one.
     pub(super) hosts: Vec<(String, Option<u16>)>,
     end: End,
-    /// What the router's `domains` and `local_parts` have looked up.
+    /// The results of the lookups in the router's options `domains` and `local_parts`.
     domain_data: String,
     local_part_data: String,
 }
@@ -101,7 +101,7 @@ impl Exim {
             let command = self.command(&["-d-all+route+lookup", "-f", sender, "-bt"]);
             let output = program::ask(command, input.into_bytes())?;
 
-            // The last prompt is answered by the end of the input.
+            // Expect one more answer than addresses, because Exim prints a last prompt before it sees the end of its input.
             let mut answers = read_answers(&String::from_utf8_lossy(&output.stdout));
             ensure!(
                 answers.len() == part.len() + 1,
@@ -182,7 +182,7 @@ impl Exim {
             by: None,
         });
 
-        // What DNS says about another domain today is no property of this site.
+        // Ignore the result of a DNS lookup: what DNS says about another domain today does not depend on this site's configuration.
         let asks_dns = router.get("driver") == "dnslookup";
         match &delivery.end {
             End::Failed if asks_dns => to_mx,

@@ -169,7 +169,8 @@ impl Exim {
             return exim;
         }
 
-        // If Exim has no directory of hints yet, the whole spool is hidden, so that a trial cannot create one.
+        // If Exim has no directory for its hints databases yet, hide the whole spool directory, so that the test session cannot create
+        // one.
         let hints = Some(self.spool().join("db")).filter(|hints| hints.exists());
         let mut command = program::command("unshare", ["--mount", "sh", "-c", WITH_EMPTY_DIRECTORY, "sh"]);
         command.arg(hints.as_deref().unwrap_or(self.spool()));
@@ -208,7 +209,7 @@ fn refusing_conditions(debugging: &str) -> Vec<&str> {
         .collect()
 }
 
-/// The condition about the client in the statement that has refused it, if that has one.
+/// If the ACL statement that has refused the test session has a condition about the made-up client, returns that condition.
 fn judgement_of_client(debugging: &str) -> Option<&'static str> {
     let conditions = refusing_conditions(debugging);
     OF_THE_CLIENT

@@ -23,7 +23,7 @@ const MAX_MESSAGES: usize = 100_000;
 /// The longest queue id that is accepted, in bytes. Real ids are shorter, even in the long format.
 const MAX_ID_BYTES: usize = 32;
 
-/// What the logs cannot tell about their site.
+/// The facts about the old site that are needed to interpret its logs.
 #[derive(Default)]
 pub(super) struct SiteFacts {
     /// The domains for which the site takes mail.
@@ -90,7 +90,7 @@ impl Collector {
         name.unwrap_or_else(|| format!("uid-{uid}"))
     }
 
-    /// Notes a successful login. Returns its name in lower case, unless the login does not count as history, like the rehearsal's own.
+    /// Records a successful login. Returns its name in lower case, unless the login does not count as history, like the rehearsal's own.
     pub(super) fn login(&mut self, mut login: LoginUse, client: Option<IpAddr>) -> Option<String> {
         login.name = login.name.to_lowercase();
         let is_trial =
@@ -109,7 +109,8 @@ impl Collector {
         Some(name)
     }
 
-    /// Notes that a message has got a queue id, which an earlier one may have had. A stranger's message has no submitter.
+    /// Records that a message has entered the queue under an id, which an earlier message may have had. `submitter` is `None` for mail
+    /// from a stranger.
     pub(super) fn arrival(&mut self, queue_id: &str, submitter: Option<Submitter>) {
         self.submissions.remove(queue_id);
         if self.submissions.len() >= MAX_MESSAGES {
@@ -127,7 +128,7 @@ impl Collector {
         }
     }
 
-    /// Notes the Message-ID of a message. Content filters and Sieve's `redirect` give messages of others to `sendmail`. They are known
+    /// Records the Message-ID of a message. Content filters and Sieve's `redirect` give messages of others to `sendmail`. They are known
     /// by their repeated Message-ID.
     pub(super) fn message_id(&mut self, queue_id: &str, message_id: &str) {
         if self.message_ids.len() >= MAX_MESSAGES {
@@ -159,8 +160,8 @@ impl Collector {
         }
     }
 
-    /// Notes a successful delivery for a recipient as the client has named it. With `is_of_site`, the line shows that the site has
-    /// a mailbox or an alias for it, even if its domain is in no table.
+    /// Records a successful delivery for a recipient as the client has named it. With `is_of_site`, the line shows that the site has a
+    /// mailbox or an alias for it, even if its domain is in no table.
     pub(super) fn delivery(&mut self, queue_id: &str, recipient: &str, is_of_site: bool) {
         if !is_lasting(recipient) {
             return;

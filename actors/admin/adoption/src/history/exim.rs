@@ -28,7 +28,8 @@ pub(super) fn split_id(text: &str) -> Option<(&str, &str)> {
 pub(super) fn read(text: &str, collector: &mut Collector) -> Option<()> {
     let (id, rest) = split_id(text)?;
     if ["=> ", "-> ", "** "].iter().any(|flag| rest.starts_with(flag)) {
-        // A forged `R=` field is harmless: it can only add a name, and a router that seems to be used still needs its waiver.
+        // A forged `R=` field is harmless: it can only make a router seem used, and the administrator must then still accept that
+        // router's loss with `--waive`.
         for router in rest.split(' ').filter_map(|field| field.strip_prefix("R=")) {
             collector.router(router.trim_end_matches(':'));
         }
@@ -102,7 +103,7 @@ fn read_delivery(id: &str, text: &str, collector: &mut Collector) -> Option<()> 
 
     let last = addresses.rsplit(' ').next()?;
     match last.strip_prefix('<').and_then(|last| last.strip_suffix('>')) {
-        // Exim also repeats a recipient elsewhere, if that has capital letters.
+        // Exim also logs `<RECIPIENT>` if it differs from the destination only by capital letters, so compare without case.
         Some(recipient) => {
             let destination = addresses.split(' ').next()?;
             collector.delivery(id, recipient, !destination.eq_ignore_ascii_case(recipient));

@@ -76,7 +76,7 @@ struct Search {
 }
 
 impl LogPlaces {
-    /// The destination that the first of these settings with a value names.
+    /// The log destination in the first of these settings that is not empty, or else `syslog`.
     pub(crate) fn first_or_syslog<const N: usize>(settings: [&str; N]) -> String {
         let first = settings.into_iter().find(|value| !value.is_empty());
         first.unwrap_or("syslog").to_owned()
@@ -294,7 +294,7 @@ fn read_journal(host: &Host, first_day: Date, collector: &mut Collector) -> io::
     }
 }
 
-/// Reads the lines from the first day of a period on. Its last day is the one on which the log was last written.
+/// Reads the lines of a log from `first_day` on. `last_day` is the day on which the log was last written.
 pub(super) fn read_lines(
     mut reader: impl BufRead,
     (first_day, last_day): (Date, Date),

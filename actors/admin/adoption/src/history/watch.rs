@@ -52,7 +52,8 @@ pub(crate) fn begin_watch(server: &Server, survey: &Survey, answers: &OldAnswers
 fn logins<'s>(survey: &'s Survey, answers: &'s OldAnswers) -> Vec<WatchedLogin<'s>> {
     let accounts = answers.working_logins();
 
-    // The logs have the name into which Dovecot has turned the client's, so a client counts for all names of its account.
+    // Group client addresses by account, not by login name: Dovecot logs the name after rewriting it, so the name that the client sent is
+    // unknown.
     let mut clients = BTreeMap::<&str, BTreeSet<IpAddr>>::new();
     let mut on_port_25 = BTreeMap::<&str, BTreeSet<IpAddr>>::new();
     for (login, addresses) in &survey.history.logins {

@@ -4,7 +4,8 @@ use toml_edit::Value;
 
 use crate::{plan::Plan, step::Step};
 
-/// The largest message if the MTA has no limit, and the least that IMAP clients may store.
+/// The message size limit if the old MTA has none, or a higher one. The next constant is the lowest limit for messages that IMAP clients
+/// store.
 const UNLIMITED_BYTES: u64 = 1 << 30;
 const USUAL_IMAP_BYTES: u64 = 64 << 20;
 

@@ -226,7 +226,7 @@ impl Postfix {
         }
     }
 
-    /// The machine's own name is a domain even if only `localhost` is in `mydestination`.
+    /// Plans the machine's own name as a local domain if `address` is in it, even if only `localhost` is in `mydestination`.
     fn add_home(&self, plan: &mut Plan, site: &mut Site<'_>, item: ItemId, address: &str) {
         if domain_of(address) == self.home && site.domains.insert(self.home.clone()) {
             plan.step(

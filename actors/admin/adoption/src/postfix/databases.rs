@@ -100,7 +100,7 @@ fn combinations(
         return Ok(keys);
     }
 
-    // The columns that are compared with the domain, if each can be told.
+    // The values of the columns that the query compares with the domain (`%d`). `None` for a column that cannot be identified.
     let compared = Vec::from_iter(
         query
             .split("%d")

@@ -81,8 +81,8 @@ impl Postfix {
         Ok(homes)
     }
 
-    /// The accounts of local names that are not their addresses: a login that `--logins` has given another one, and a second name
-    /// of a Unix user, as Virtualmin makes them.
+    /// Maps local addresses to account addresses where the two differ: for a login to which `--logins` has given another address, and for
+    /// a second name of a Unix user, as Virtualmin makes them.
     pub(super) fn other_names(&self, users: &[User], homes: &[Home]) -> BTreeMap<String, String> {
         let mut accounts = BTreeMap::from_iter(
             users
@@ -116,7 +116,7 @@ impl Postfix {
                 continue;
             }
 
-            // The item has the name of the parameter, so that one waiver accepts all.
+            // Name the plan's item after the parameter, so that one `--waive` accepts the loss of all these files.
             let name = "postfix:mailbox_command";
             plan.changed(name, format!("mail is delivered without {program}"));
             let files = BTreeSet::from_iter(

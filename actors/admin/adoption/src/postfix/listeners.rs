@@ -13,7 +13,7 @@ use crate::{
     settings::Listener,
 };
 
-/// What a service may set for itself, besides restrictions.
+/// The parameters, besides restrictions, that a service in `master.cf` is known to override with `-o`.
 const OVERRIDES: &[Known] = &[(
     "*_restrictions smtpd_tls_* smtpd_sasl_* syslog_name smtpd_reject_unlisted_recipient milter_macro_daemon_name smtpd_milters \
      smtpd_sender_login_maps tls_* smtpd_client_* smtpd_helo_required smtpd_discard_ehlo_keywords smtpd_delay_reject smtpd_enforce_tls",
@@ -116,7 +116,7 @@ impl Postfix {
             else {
                 continue;
             };
-            // postscreen hands its clients to a service of its own.
+            // postscreen hands its clients to a separate `smtpd pass` service, so look for that service too.
             let behind = rows
                 .iter()
                 .find(|row| program == "postscreen" && row.starts_with(&["smtpd", "pass"]));
@@ -144,7 +144,7 @@ impl Postfix {
         Ok(services)
     }
 
-    /// The services that become listeners. The others get their items.
+    /// The services of `master.cf` that become listeners. Each other service gets an item in the plan that says why it does not.
     pub(super) fn open_services(&self, plan: &mut Plan) -> anyhow::Result<Vec<Service>> {
         let mut open = Vec::new();
         for service in self.services()? {
@@ -247,7 +247,7 @@ impl Postfix {
                         "all listeners treat a message alike",
                     );
                 } else if name == "content_filter" {
-                    // One waiver accepts the loss of a filter on all ports.
+                    // One `--waive` accepts the loss of a filter on all ports.
                     let item = if self.get(name).is_empty() {
                         format!("port:{}/{name}", service.name)
                     } else {

@@ -62,7 +62,7 @@ pub(super) fn has_patterns(map: &str) -> bool {
 }
 
 impl Postfix {
-    /// The maps of a parameter, as they are to be read.
+    /// The lookup tables that a parameter names, each in the form in which this command can read it.
     pub(super) fn maps(&self, parameter: &str) -> Vec<String> {
         words(self.get(parameter))
             .iter()
@@ -201,7 +201,8 @@ impl Postfix {
                 );
             } else if word.contains(':') && !word.starts_with(['[', '!']) {
                 let entries = self.listed(&word, false).map_err(|why| unlisted(&word, &why))?;
-                // The list of alias domains is by default the map of all aliases.
+                // Take only the keys that are domains, because by default Postfix uses the table of all aliases as its list of alias
+                // domains.
                 names.extend(
                     entries
                         .into_iter()

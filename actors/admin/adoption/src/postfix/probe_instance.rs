@@ -80,7 +80,7 @@ fi
 rm -rf -- "$directory"
 "#;
 
-/// After this time the instance ends by itself, in case its keeper was killed too.
+/// After this time the probe instance exits by itself, in case the shell that should remove it was killed too.
 const LIFETIME: Duration = Duration::from_secs(3600);
 
 /// A service of the site's `master.cf`.
@@ -259,7 +259,7 @@ impl Drop for ProbeInstance<'_> {
             drop(processes::end_all(&all, Duration::from_secs(1)));
         }
 
-        // Waiting closes the keeper's input.
+        // `wait` closes the input of the shell script, which makes the script remove the instance.
         if let Some(keeper) = &mut self.keeper {
             drop(keeper.wait());
         }

@@ -44,7 +44,7 @@ struct Delivery {
     reason: String,
 }
 
-/// The probes of one sender that share a message.
+/// The routing probes of one sender that are submitted as one message.
 type Message<'p> = Vec<&'p Probe>;
 
 impl Postfix {
@@ -52,7 +52,7 @@ impl Postfix {
         let instance = ProbeInstance::start(self)?;
         let mut deliveries = BTreeMap::new();
 
-        // `local` posts a new message for a target that is not local, so each such target is a probe of the next round.
+        // Postfix's `local` posts a new message for each target that is not local, so each such target must be probed in the next round.
         let mut waiting = BTreeSet::from_iter(probes.iter().cloned());
         while !waiting.is_empty() {
             let answered = self.ask_all(&instance, &waiting)?;
@@ -75,7 +75,7 @@ impl Postfix {
             .collect())
     }
 
-    /// The lines of the log for each probe.
+    /// Submits the routing probes, and returns the log lines about each.
     fn ask_all(
         &self,
         instance: &ProbeInstance<'_>,
@@ -218,7 +218,8 @@ fn next_progress(log: &mut BufReader<File>) -> anyhow::Result<String> {
     })
 }
 
-/// Sorts the lines of one message by its probes. `None` if a line does not show its probe, as after an alias that has an owner.
+/// Groups the log lines of one message by probe. `None` if a line does not show which probe it is for, as after an alias that has an
+/// owner.
 fn by_probe(message: &[&Probe], lines: Vec<Delivery>) -> Option<BTreeMap<Probe, Vec<Delivery>>> {
     let mut sorted = BTreeMap::<Probe, Vec<Delivery>>::new();
     for line in lines {

@@ -285,7 +285,8 @@ impl Postfix {
             }
         }
         if !networks.is_empty() {
-            // The account of the relay must not make a domain local that was not: mail for that domain would no longer leave.
+            // Put the account for the trusted networks into a domain that is local already. Mail for a newly local domain would no longer
+            // leave the server.
             let preferred = [&self.default_domain, &self.home];
             let local = preferred
                 .into_iter()

@@ -109,11 +109,12 @@ impl Envelopes {
         }
     }
 
-    /// A policy service or a pattern may decide about senders. If the old site refuses a user another's address, this server checks senders
-    /// too, and each one that the old site has accepted becomes an identity.
+    /// Corrects the plan's sender addresses by the test results, because a policy service or a pattern may decide about senders. If the
+    /// old site refuses a user another's address, this server checks senders too, and each address that the old site has accepted becomes
+    /// an identity of its user.
     fn correct_identities(&self, plan: &mut Plan) {
         let (own, foreign): (Vec<_>, Vec<_>) = self.of_senders.iter().partition(|question| question.is_own());
-        // A user or an address that cannot send at all says nothing about a check.
+        // Count only users who can send from their own address. Any other refusal does not show that the old site checks senders.
         let able = BTreeSet::from_iter(
             own.iter()
                 .filter(|question| question.is_accepted)
@@ -303,7 +304,8 @@ fn ask_senders(
     strictest.into_values().collect()
 }
 
-/// Finds the users for whom each sender was refused. That is only a ban if the old site has accepted the mail of another user.
+/// Finds the users who are banned from sending: the old site has refused every sender address for them, but has accepted the mail of
+/// another user.
 fn ask_barred(
     smtp: &[OldPort<'_>],
     users: &BTreeMap<&str, &User>,
@@ -366,7 +368,8 @@ fn compare_port(questions: &[Question], new: &NewServer<'_>, plan: &mut Plan) ->
     Ok(())
 }
 
-/// For each account: its own address, that of the next user, its identities, and the addresses that lead to it.
+/// The pairs of account and sender address to test. Each account tries its own address, that of the next user, its identities, and the
+/// addresses that deliver to it.
 fn senders_to_try(
     users: &BTreeMap<&str, &User>,
     plan: &Plan,
@@ -460,7 +463,7 @@ impl Question {
 
         // Only the replies to MAIL FROM and RCPT TO count: a milter may reject the empty test message after DATA.
         Ok(match answer.envelope_refusal() {
-            // A full mailbox says nothing about the port.
+            // A refusal for a full mailbox does not count as a difference between the ports.
             Some(refusal) if self.is_accepted && !refusal.is_mailbox_full() => Some(format!(
                 "the old site accepts {mail}, and Angarium refuses it ({refusal})"
             )),

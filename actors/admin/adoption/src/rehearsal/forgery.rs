@@ -69,7 +69,8 @@ impl Forgeries {
         }
     }
 
-    /// The setting is for all addresses. If the old site refuses only a few, it has rules for those senders, and not against forgery.
+    /// Plans `inbound.refuse_local_senders` if the old site refuses strangers who forge the addresses of most users. If it refuses only a
+    /// few, it has rules for those senders, and none against forgery.
     pub(super) fn correct(&self, plan: &mut Plan) {
         let refused = self.answers.iter().filter(|(_, is_accepted)| !is_accepted);
         if refused.count() * 2 > self.answers.len() {

@@ -32,8 +32,8 @@ const LOCAL_MAIL_ITEM: &str = "sendmail:refused";
 /// What the old site now says about an entry from the logs.
 #[derive(Clone)]
 pub(crate) enum OldAnswer {
-    /// The old site still behaves as in the log. `question` is marked as observed if the new server does the same; otherwise the plan's
-    /// `line` tells why.
+    /// The old site still behaves as in the log. `question` names the test, which is marked as observed if the new server behaves alike.
+    /// Otherwise the plan's item named `line` tells why.
     Does {
         question: String,
         line: String,
@@ -58,7 +58,7 @@ enum Outcome {
 struct Outcomes(BTreeMap<Outcome, Vec<String>>);
 
 impl OldAnswer {
-    /// The answer "still works" for a question whose line in the plan has the same name.
+    /// The answer "the old site still does this", for a test whose item in the plan has the same name as the test.
     pub(crate) fn does(question: String) -> Self {
         Self::Does {
             line: question.clone(),
@@ -106,7 +106,8 @@ pub(super) fn compare(answers: &OldAnswers, new: &NewServer<'_>, plan: &mut Plan
 }
 
 fn add_logins(outcomes: &mut Outcomes, answers: &OldAnswers, plan: &mut Plan) {
-    // The people who log in on a port for other servers, and those who may, by the item of that port.
+    // The users who certainly log in on a port for other mail servers, and those who possibly do, each with the plan's item for that
+    // port.
     let mut certain = Vec::<(ItemId, &str)>::new();
     let mut possible = BTreeSet::new();
 
@@ -174,7 +175,7 @@ fn describe(login: &LoginUse) -> String {
 
 fn outcome_of_recipient(address: &str, answers: &OldAnswers, plan: &Plan) -> Outcome {
     match answers.recipients.old_answer(address, &answers.routing, plan) {
-        // Strangers may be refused where cron is not.
+        // For root's address, use the result for local programs: the old site may refuse strangers but accept mail from cron.
         OldAnswer::Refuses | OldAnswer::Unknown if answers.routing.is_root(address) => outcome_of_root(plan),
         answer => answer.outcome(plan),
     }
@@ -188,7 +189,8 @@ fn outcome_of_root(plan: &Plan) -> Outcome {
     }
 }
 
-/// The new server must take a program's message, and the comparison of its recipient says where it goes.
+/// Tests the logged mail of local programs such as cron: the new server must accept each message, and the earlier test of its recipient
+/// says where it goes.
 fn add_local_mail(
     outcomes: &mut Outcomes,
     answers: &OldAnswers,

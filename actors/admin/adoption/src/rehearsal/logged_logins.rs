@@ -69,7 +69,7 @@ impl LoggedLogins {
         let addresses = BTreeSet::from_iter(survey.users.iter().map(|user| &user.address));
         let mut without_account = BTreeSet::new();
         for (name, admission) in admissions {
-            // An address, and its local part in the default domain, need no step to become a login name.
+            // An account's address, and its local part in the default domain, work as login names without being added.
             let spellings = [name.clone(), format!("{name}@{}", site.mta.default_domain())];
             match (
                 admission,
@@ -146,7 +146,7 @@ fn question(name: &str) -> String {
     format!("logged-login:{name}")
 }
 
-/// The line that already says why a name cannot log in.
+/// The name of the plan's item that already says why a login name stops working, if there is one.
 fn line_of_loss(name: &str, account: &str, plan: &Plan) -> Option<String> {
     let lines = [
         format!("login:{name}"),

@@ -83,7 +83,7 @@ impl Messages {
             }
         }
 
-        // The loss of a milter needs no second waiver.
+        // If the plan already reports a milter as lost, do not report its effect as a second loss.
         let keeps_milters = !plan
             .items
             .iter()

@@ -12,7 +12,7 @@ const ITEM: &str = "postfix:mynetworks";
 /// The most users whose addresses the relay client tries as senders.
 const MAX_SENDERS: usize = 20;
 
-/// What the old site has done with the mail of the first address of the first network of IPv4.
+/// Whether the old site has relayed a test message from the first address of its first IPv4 network in `mynetworks`.
 pub(super) enum Networks {
     Unknown,
     Relayed {
@@ -104,7 +104,8 @@ impl Networks {
             );
         }
 
-        // A relay may use either all senders or those of its account. Programs use many, so the plan allows all.
+        // On the new server, a trusted network may use either all sender addresses or only its account's. Programs use many, so the plan
+        // allows all.
         let mut now_accepted = Vec::new();
         for envelope in refused {
             if new
@@ -127,7 +128,7 @@ impl Networks {
     }
 }
 
-/// Tries the mail that the old site has relayed again, from the addresses of users. Returns what it has refused.
+/// Repeats the relay test with the addresses of users as senders. Returns the envelopes that the old site has refused.
 fn refused_senders(old: &OldPort<'_>, relayed: &Envelope, survey: &mut Survey) -> Vec<Envelope> {
     let users = survey.users.iter().filter(|user| user.can_send());
     let envelopes = Vec::from_iter(users.take(MAX_SENDERS).map(|user| Envelope {

@@ -59,12 +59,12 @@ pub(crate) fn plan_catch_all(plan: &mut Plan, item: ItemId, domain: String, targ
     plan.step(item, Step::CatchAll { domain, address });
 }
 
-/// The alias that has the targets of an account's forwarding, if they are several.
+/// The address of the helper alias that lists an account's forwarding targets, if there are several.
 pub(super) fn forwarding_alias(account: &str) -> String {
     format!("{}-forwarding@{}", local_of(account), domain_of(account))
 }
 
-/// The alias that has the targets of a catch-all, if they are several.
+/// The address of the helper alias that lists the targets of a domain's catch-all, if there are several.
 pub(super) fn catch_all_alias(domain: &str) -> String {
     format!("catch-all@{domain}")
 }
@@ -95,7 +95,7 @@ fn one_target(plan: &mut Plan, item: ItemId, address: String, targets: Vec<Strin
 pub(super) struct PlannedAliases {
     pub(super) accounts: BTreeSet<String>,
     domains: BTreeSet<String>,
-    /// Domains whose mail is passed on, or in which an alias has a `*`.
+    /// The domains whose routing cannot be predicted, because their mail is passed on, or because one of their aliases has a `*`.
     unpredictable_domains: BTreeSet<String>,
     alias_domains: BTreeMap<String, String>,
     /// The targets of aliases, and of accounts that forward. An account that keeps a copy is among its own targets.
@@ -185,7 +185,8 @@ impl PlannedAliases {
         self.accounts.contains(address) || self.targets.contains_key(address)
     }
 
-    /// Whether a table was misread, so that the server would refuse the alias or the forwarding of an address.
+    /// Whether the planned alias or forwarding of an address has a target that is no valid address, because a table was misread. The
+    /// server would refuse it.
     pub(super) fn has_malformed_target(&self, address: &str) -> bool {
         let lists = [
             self.targets.get(address),

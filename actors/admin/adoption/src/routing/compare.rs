@@ -57,7 +57,7 @@ impl OldRouting {
                 && self.postmasters.unread.contains(*address)
                 && self.leads_to_root(&now, of_root)
             {
-                // The item `postmaster` announces these addresses.
+                // The plan's item `postmaster` already reports this difference.
                 announced += 1;
             } else if comparable(old) != comparable(&now) {
                 self.plan_difference(plan, address, old, &now);
@@ -138,7 +138,8 @@ impl OldRouting {
         }
     }
 
-    /// Whether root's mail has gone to a catch-all, and now waits or has receivers of its own. The item about root judges that.
+    /// Whether root's mail went to a catch-all on the old site, and now waits in the queue or has receivers of its own. The plan's item
+    /// `root` reports that difference.
     fn takes_root_from_catch_all(&self, address: &str, old: &Fates, now: &Fates) -> bool {
         let unknown = format!("no-such-address@{}", domain_of(address));
         let is_kept = now
@@ -171,7 +172,8 @@ impl OldRouting {
             if comparable(old) == comparable(&now) {
                 same += 1;
             } else if *to != self.root_of_host && (to != OUTSIDER || !now.is_empty()) {
-                // Mail for root has its own item, and whether a user may send at all is the question `sender:`.
+                // Mail for root is reported in the plan's item `root`, and whether a user may send at all is covered by the `sender:`
+                // tests.
                 differences.entry((to, old, now)).or_default().push(account);
             }
         }
@@ -245,13 +247,13 @@ fn unless_refused(
     }
 }
 
-/// The fates in order, without the differences that nobody notices.
+/// Normalises and sorts the outcomes of a message, so that differences that nobody would notice do not count.
 pub(super) fn comparable(fates: &Fates) -> Fates {
     let mut comparable = Fates::new();
     for fate in fates {
         match fate {
             Fate::SystemMailbox(address) => comparable.push(Fate::Account(address.clone())),
-            // To discard one copy of several is to make none.
+            // A discarded copy among several is the same as no copy.
             Fate::Discarded if fates.len() > 1 => {}
             fate => comparable.push(fate.clone()),
         }
@@ -260,7 +262,8 @@ pub(super) fn comparable(fates: &Fates) -> Fates {
     comparable
 }
 
-/// Whether the only difference is commands whose loss has an item already. One loss needs one waiver.
+/// Whether the old and the new routing differ only in deliveries to commands whose loss the plan already reports. One loss must not need
+/// two waivers.
 fn is_reported_command(old: &Fates, now: &Fates, plan: &Plan) -> bool {
     let is_reported = |command: &str| {
         let mut losses = plan.items.iter().filter(|item| item.verdict >= Verdict::Waived);

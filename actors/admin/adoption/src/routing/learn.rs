@@ -23,7 +23,8 @@ impl OldRouting {
         let mut aliases = PlannedAliases::of(plan);
         let mut answers = Vec::from_iter(self.reachable());
 
-        // The switch reads the tables again after the ports have closed. A table that has changed since is newer than the answer.
+        // Drop the test results for addresses whose table entries have changed since the test. The switch reads the tables again after
+        // the ports have closed.
         answers.retain(|(address, _)| self.of_tables.get(*address) == Some(&aliases.receivers(address)));
         if self.has_root_by_catch_all(&aliases) {
             answers.retain(|(address, _)| self.of_root.as_ref().is_none_or(|(root, _)| root != address));
@@ -66,7 +67,8 @@ impl OldRouting {
         }) {
             return;
         }
-        // A new local domain would swallow the mail for all its other addresses, so the old site must take it from strangers too.
+        // Plan an alias outside the local domains only if the old site accepts the address from strangers. The alias makes its domain
+        // local, which swallows the mail for all other addresses there.
         let is_public = self
             .of_strangers
             .get(address)
@@ -181,7 +183,8 @@ fn plan_system_mailbox(plan: &mut Plan, aliases: &mut PlannedAliases, address: &
     }
 }
 
-/// The people behind some fates. `None` if no alias can have that effect, which the comparison then reports.
+/// The addresses that receive the copies of a message. `None` if no alias can have the same effect, which the later comparison then
+/// reports.
 fn receivers_of(address: &str, fates: &Fates, aliases: &PlannedAliases) -> Option<BTreeSet<String>> {
     let needs_route = fates.iter().any(|fate| match fate {
         Fate::Sent { to, .. } => to == address || aliases.is_local(to) || is_made_up(to),

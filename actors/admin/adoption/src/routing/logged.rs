@@ -33,7 +33,8 @@ pub(crate) struct LoggedRecipients {
 
 struct Aside {
     fates: Fates,
-    /// The address whose mail goes the same way: the one without the tag, or that which stands for the catch-all.
+    /// The already tested address whose mail goes the same way: this address without its `+tag`, or the test address for the domain's
+    /// catch-all.
     like: Option<String>,
 }
 
@@ -108,7 +109,8 @@ impl OldRouting {
 }
 
 impl LoggedRecipients {
-    /// Observes each recipient whose mail goes where it went. The others of a domain share a line, unless their cause has one.
+    /// Compares the routing of each logged recipient on both servers, and marks those that agree as observed. The others of a domain
+    /// share one item of the plan, unless their cause is reported already.
     pub(crate) fn compare(
         &self,
         routing: &OldRouting,
@@ -167,7 +169,8 @@ impl LoggedRecipients {
         Ok(())
     }
 
-    /// Whether the old site has not known the tag of an address, and the new server gives that mail to the owner of the address.
+    /// Whether mail for an address with a `+tag` went to the catch-all on the old site, and goes to the owner of the untagged address on
+    /// the new server.
     fn has_left_catch_all(&self, address: &str, old: &Aside, now: &Fates, routing: &OldRouting) -> bool {
         let untagged = self.tables.untagged(address);
         let of_owner = routing
@@ -228,8 +231,8 @@ fn line_of_domain(domain: &str) -> String {
     format!("routing:logged@{domain}")
 }
 
-/// The fates without the tags in their addresses. Postfix passes a tag on to the targets of an alias. The same people get the mail
-/// without it.
+/// The outcomes of a message, without the `+tag` in their addresses. Postfix passes a tag on to the targets of an alias. The same people
+/// get the mail without it.
 fn without_tags(fates: &Fates, tables: &PlannedAliases) -> Fates {
     let mut untagged = comparable(fates);
     for fate in &mut untagged {

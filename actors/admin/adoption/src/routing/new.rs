@@ -94,7 +94,7 @@ fn what_if(server: &Server, address: &str, sender: Sender<'_>) -> Result<Fates, 
     Ok(decisions.recipients.into_iter().filter_map(fate).collect())
 }
 
-/// The fate of one recipient in the answer of `whatif`. `None` if a route refuses the mail.
+/// What becomes of the mail for one recipient, according to the answer of `whatif`. `None` if a route refuses the mail.
 fn fate(recipient: Recipient) -> Option<Fate> {
     let to = recipient.address.to_lowercase();
     Some(match recipient.route {

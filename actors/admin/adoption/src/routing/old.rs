@@ -30,17 +30,18 @@ pub(super) struct UserMail {
 pub(crate) struct OldRouting {
     /// The name of the old MTA.
     pub(super) mta: &'static str,
-    /// The fates of a stranger's mail, by recipient. Empty fates mean that the mail is refused or bounces.
+    /// What becomes of a stranger's mail on the old site, by recipient. An empty list means that the mail is refused or bounces.
     pub(crate) of_strangers: BTreeMap<String, Fates>,
     /// The recipients whose mail is accepted, and then bounces.
     pub(super) bouncing: BTreeSet<String>,
     /// Mail to the outside, and to the addresses that take no mail from strangers.
     pub(super) of_users: Vec<UserMail>,
-    /// The address that the name `root` stands for, and the fates of its mail. `None` if the old site could not tell.
+    /// The address that the name `root` stands for, and what becomes of its mail. `None` if the old site could not tell.
     pub(super) of_root: Option<(String, Fates)>,
     /// The address of root that the new server gives to mail from cron.
     pub(super) root_of_host: String,
-    /// Where the old site's tables alone led each address when these answers were given.
+    /// The receivers of each address according to the old site's tables alone, at the time of these tests. A later difference shows that
+    /// a table has changed.
     pub(super) of_tables: BTreeMap<String, Option<BTreeSet<String>>>,
     pub(super) postmasters: Postmasters,
 }
@@ -139,7 +140,8 @@ impl OldRouting {
         }
     }
 
-    /// Asks the SMTP server which recipients it takes from a stranger. Returns the others, with the fates that they would have.
+    /// Asks the old SMTP server which recipients it accepts from a stranger. Returns the refused recipients, each with where its mail
+    /// would go if it were accepted.
     fn clear_refused(
         &mut self,
         smtp: &[OldPort<'_>],
@@ -148,7 +150,7 @@ impl OldRouting {
     ) -> Vec<(String, Fates)> {
         let port = smtp.iter().find(|port| !port.is_for_users);
         let replies = match port.map(|port| self.replies_to_strangers(port)) {
-            // A port that takes nothing from strangers has its own item.
+            // Ignore the replies of a port that refuses all mail from strangers. The plan reports such a port separately.
             Some(Ok(replies)) if !replies.iter().all(|reply| is_refusal(reply)) => Some(replies),
             Some(Err(error)) => {
                 plan.not_checked("recipients", format!("{error:#}"));
@@ -204,7 +206,7 @@ impl OldRouting {
         Ok(replies)
     }
 
-    /// Keeps the recipients that a user may write to, although a stranger may not.
+    /// Tests the recipients that were refused for a stranger again as a logged-in user, and records those that are accepted.
     fn ask_as_user(
         &mut self,
         smtp: &[OldPort<'_>],
@@ -243,7 +245,7 @@ impl OldRouting {
         }
     }
 
-    /// The fates of each address that takes mail from somebody: a stranger, a user, or a program of the machine.
+    /// Where the mail goes for each address that takes mail from somebody: a stranger, a user, or a program of the machine.
     pub(super) fn reachable(&self) -> BTreeMap<&str, &Fates> {
         let of_root = self.of_root.iter().map(|(address, fates)| (address, fates));
         let of_users = self.of_users.iter().map(|mail| (&mail.to, &mail.fates));
@@ -282,7 +284,8 @@ fn senders_to_ask(survey: &Survey) -> Vec<(String, String)> {
     senders
 }
 
-/// Works out whose account each mailbox is. A probe without a final answer gets an item, and is left out.
+/// Converts the old MTA's routing results by working out whose account each mailbox is. A probe without a final answer is reported in the
+/// plan, and is left out.
 fn fates_of_probes(
     site: &Site,
     survey: &mut Survey,
@@ -371,8 +374,8 @@ impl<'s> MailboxOwners<'s> {
         Some(Fate::Account(address.clone()))
     }
 
-    /// The fate of the mail for a destination; `None` if it bounces. Only the mailbox of a real recipient is worth an account: Dovecot
-    /// may call any name a user.
+    /// What becomes of the mail for one of the old MTA's destinations; `None` if it bounces. A mailbox gets an account only if the
+    /// recipient is a real address and not a made-up one, because Dovecot may call any name a user.
     fn fate(&self, destination: Destination, is_real_recipient: bool) -> Option<Fate> {
         let login = match destination {
             Destination::Sent { to, by } => return Some(Fate::Sent { to, by }),

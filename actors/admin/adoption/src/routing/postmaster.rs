@@ -19,9 +19,9 @@ use crate::{
     step::Step,
 };
 
-/// The name without a domain, as programs of the machine write it. It is also the name of the item.
+/// The postmaster's address without a domain, as local programs write it. It is also the name of the plan's item about that mail.
 pub(super) const POSTMASTER: &str = "postmaster";
-/// The item, and the receiver in the section `notify`, that give the server's alerts to the readers of root's mail.
+/// The name of both the plan's item and the receiver in the section `notify` that send the server's alerts to the readers of root's mail.
 pub(crate) const ALERTS_ITEM: &str = "alerts";
 pub(crate) const ALERT_RECEIVER: &str = "root";
 
@@ -30,11 +30,12 @@ pub(crate) const ALERT_RECEIVER: &str = "root";
 pub(super) struct Postmasters {
     /// The addresses in local domains whose mail reaches nobody.
     pub(super) unread: BTreeSet<String>,
-    /// Whether somebody reads such mail who is neither a reader of root's mail nor named for the domain of the machine.
+    /// Whether some postmaster may be a customer: that mail does not go only to readers of root's mail, nor to the named postmaster of the
+    /// machine's own domain.
     has_customer: bool,
     /// Those who are named as the postmaster of the domain of the machine.
     of_site: BTreeSet<String>,
-    /// The fates of the mail that root sends to [`POSTMASTER`]. `None` if the old site could not tell.
+    /// What becomes of the mail that root sends to [`POSTMASTER`]. `None` if the old site could not tell.
     of_programs: Option<Fates>,
 }
 
@@ -43,7 +44,7 @@ pub(super) fn postmaster_of(domain: &str) -> String {
 }
 
 impl OldRouting {
-    /// Sorts the answers about the postmaster of each local domain.
+    /// Classifies the postmaster address of each local domain by who gets its mail on the old site.
     pub(super) fn sort_postmasters(
         &self,
         tables: &PlannedAliases,
@@ -90,7 +91,7 @@ impl OldRouting {
     pub(super) fn plan_postmasters(&self, plan: &mut Plan, aliases: &mut PlannedAliases) {
         let root = &self.root_of_host;
         let mut unread = self.postmasters.unread.clone();
-        // A table that has changed since the answer is newer. An alias domain follows its main domain.
+        // Leave out an address that has got an alias since the test, and an address in an alias domain, which follows its main domain.
         unread.retain(|address| {
             let is_named =
                 aliases.has(address) && aliases.receivers(address).is_some_and(|all| !all.is_empty());
@@ -144,7 +145,7 @@ impl OldRouting {
         is_name_of_machine(self.host()) && !leaves_by_mx
     }
 
-    /// Whether the new server gives this mail to the readers of root's mail, whose fates are `of_root`, and to nobody else.
+    /// Whether the new server's routing `now` gives mail only to the readers of root's mail. `of_root` is the routing of root's mail.
     pub(super) fn leads_to_root(&self, now: &[Fate], of_root: &[Fate]) -> bool {
         // `whatif` ends at root's address if the queue is to look up its readers.
         let is_left_to_queue = now == [Fate::ReadersOfRoot];

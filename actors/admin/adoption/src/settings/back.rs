@@ -1,4 +1,4 @@
-//! Closes the listeners of the server for the way back, and opens them again if that fails.
+//! Closes the listeners of the server for the rollback (`adopt --back`), and opens them again if that fails.
 
 use std::collections::BTreeSet;
 

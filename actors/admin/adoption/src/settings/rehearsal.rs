@@ -18,12 +18,12 @@ use crate::journal::{Journal, replace_file};
 /// The address from which the twins (test copies of the listeners) are probed. No other program of the machine uses it by chance.
 pub(crate) const PROBER: Ipv4Addr = Ipv4Addr::new(127, 86, 86, 86);
 
-/// The prefix of a twin's name. The port of the original listener follows it.
+/// The prefix of the name of a twin (a test copy of a listener). The port of the original listener follows it.
 const TWIN: &str = "rehearsal-";
 
 const FIRST_UNPRIVILEGED_PORT: u16 = 1024;
 
-/// The sections of a throw-away server. It has nothing else of the real one.
+/// The configuration sections that the temporary test server copies from the real server. It gets no others.
 const REHEARSED: [&str; 11] = [
     "server",
     "inbound",
@@ -51,19 +51,19 @@ const SECRETS_OF_ROUTES: [&str; 8] = [
 /// Where the twins (test copies of the adopted listeners) listen.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// On free ports of loopback, while the old site runs.
+    /// The test listeners use free ports on loopback, while the old site still runs.
     Beside,
-    /// On the addresses that the old site has left.
+    /// The test listeners use the real addresses and ports, which the old site has released.
     RealPorts,
 }
 
 pub(crate) struct Twin {
     pub(crate) name: String,
-    /// The ports of the listener that this twin copies.
+    /// The ports of the real listener of which this is a test copy.
     pub(crate) ports: Vec<u16>,
-    /// Where [`PROBER`] reaches the twin.
+    /// Where [`PROBER`] reaches this test listener.
     pub(crate) address: SocketAddr,
-    /// Whether the original listener has an `allow_from` of its own, which the twin cannot show.
+    /// Whether the original listener has an `allow_from` of its own, which its test copy cannot show.
     pub(crate) is_restricted: bool,
 }
 
@@ -131,7 +131,8 @@ impl ConfigFile<'_> {
         Ok(twins)
     }
 
-    /// Adds a twin on a free port that needs the same privilege as the adopted ones. Returns false if they need none.
+    /// Adds a test listener on a free port below 1024, to check that the server may open such ports. Returns false if no adopted listener
+    /// needs one, or none is free.
     pub(crate) fn add_low_twin(&mut self, journal: &Journal) -> bool {
         let adopted = self.addresses(&journal.listeners);
         let is_free = |port: &u16| TcpListener::bind((PROBER, *port)).is_ok();
@@ -166,7 +167,8 @@ impl ConfigFile<'_> {
         retain(self.document.get_mut("listeners"), |name| !is_twin(name));
     }
 
-    /// The configuration of a server that has only the twins, no passwords of smart hosts, and all its files in a directory.
+    /// The configuration of a server that has only the twins (test copies of the listeners), no passwords of smart hosts, and all its
+    /// files in a directory.
     pub(crate) fn for_rehearsal(&self, directory: &Path) -> anyhow::Result<Config> {
         let mut document = self.document.clone();
         document.retain(|section, _| REHEARSED.contains(&section));
@@ -210,7 +212,7 @@ impl ConfigFile<'_> {
                     Vec::from_iter(errors.iter().map(ToString::to_string)).join("\n")
                 )
             })?;
-        // The profile has listeners of its own, which any user of the machine could reach.
+        // Keep only the test listeners. The configuration's profile has listeners of its own, which any user of the machine could reach.
         config.listeners.retain(|name, _| is_twin(name));
         Ok(config)
     }

@@ -14,7 +14,7 @@ use crate::{
     target::Target,
 };
 
-/// Adds an item for each check that fails. `before` are the folders as they were when `copy` began.
+/// Adds an item to the plan for each check that fails. `before` has the counters of Dovecot's folders from when `copy` began.
 pub(crate) fn foresee(
     site: &Site,
     adoption: &Adoption,
@@ -28,7 +28,8 @@ pub(crate) fn foresee(
     let plan = &mut survey.plan;
     compare_folders(plan, before, after, copy);
 
-    // The rehearsal has come before the copy, and a mailbox that is full now refuses mail.
+    // Compare both servers again: the first comparison ran before the mail was copied, and a mailbox that is over its quota now refuses
+    // mail.
     let has_new_mail = copy.reports.values().any(|report| report.copied > 0);
     if has_new_mail && plan.steps.iter().any(|(_, step)| is_limit(step)) {
         let mut again = plan.with_losses_only();
@@ -49,7 +50,7 @@ pub(crate) fn foresee(
         record(plan, "--start", program::check_installed(&containers.start));
     }
 
-    // The switch only needs this while a delivery is under way.
+    // This failure is only a warning, because the switch needs to see deliveries end only if one is under way.
     if let Err(error) = site.mta.check_pause() {
         plan.changed(
             format!("{BLOCKER}deliveries"),
@@ -96,7 +97,7 @@ fn compare_folders(plan: &mut Plan, before: &Statuses, mut after: Statuses, copy
     }
 }
 
-/// Checks that the server may open ports below 1024. The twins of a rehearsal have high ports, which any user may open.
+/// Checks that the server may open ports below 1024. The usual test listeners have high ports, which any user may open.
 fn check_low_ports(target: &Target<'_>) -> anyhow::Result<()> {
     let mut file = target.config_file()?;
     if !file.add_low_twin(&target.journal) {

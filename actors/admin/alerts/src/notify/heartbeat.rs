@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::{receivers, run_checks};
 use crate::routine::RoutineChecks;
 
-/// What the checks of a round mean for the heartbeat.
+/// Whether the last round of checks has found the server able to take mail. The heartbeat is sent only then.
 pub(super) enum Fitness {
     Fit,
     /// The server refuses mail, or the checks have failed. Holds the description of the problem.

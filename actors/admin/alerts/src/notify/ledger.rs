@@ -28,7 +28,7 @@ use crate::{AttentionKind, Severity};
 const MAX_OF_RULE: usize = 10;
 /// The longest text or name in an alert, in bytes. All alerts are saved in one record.
 pub(super) const MAX_TEXT: usize = 240;
-/// How long the end of an alert is offered to a receiver that fails.
+/// How long the notification that an alert is resolved is retried for a receiver that fails.
 const RESOLVED_TIME: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A problem that a check has found.
@@ -49,29 +49,29 @@ pub(super) struct Symptom {
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Observation {
     pub(super) problems: Vec<Symptom>,
-    /// Beginnings of the names of alerts whose problem may exist although it was not found.
+    /// The name prefixes of the alerts whose check was incomplete, so that their problem may exist although it was not found.
     pub(super) unchecked: Vec<String>,
     /// Whether no check has failed. Nodes of earlier versions cannot read an observation without this field.
     pub(super) is_complete: bool,
 }
 
-/// What the tasks have found, for operations and other nodes.
+/// The latest results of the alerting tasks, which operations and other nodes read.
 #[derive(Default)]
 pub(crate) struct AlertResults {
     /// The last observation of this node.
     pub(super) observed: Option<Observation>,
-    /// The ledgers of alerts that this node keeps now.
+    /// The open alerts that this node keeps now, by where they are saved.
     pub(super) ledgers: BTreeMap<Keeping, AlertLedger>,
     /// The alert about a lost quorum from the last round, for a server without receivers, which otherwise keeps no alerts.
     pub(super) unsent_quorum: AlertLedger,
-    /// The result of the last round, if this node ran that round as the leader, and after the last heartbeat.
+    /// Whether the server can take mail, if this node has run a round of checks as the leader since the last heartbeat.
     pub(super) fitness: Option<Fitness>,
     pub(crate) last_beat: LastBeat,
     pub(super) to_postmaster: RecentMessages,
 }
 
 impl AlertResults {
-    /// What this node reports itself, and the leader does not know.
+    /// The alerts about a lost quorum, which this node reports itself, and the leader does not know.
     pub(super) fn quorum_alerts(&self) -> AlertLedger {
         let kept = self.ledgers.get(&Keeping::File);
         kept.unwrap_or(&self.unsent_quorum).clone()
@@ -89,7 +89,8 @@ impl AlertResults {
 pub(super) enum Keeping {
     /// In a file: the alert about a lost quorum, during which the store accepts no writes.
     File,
-    /// In the store: all other alerts, which the leader of this term keeps.
+    /// The alerts are kept in the store by the cluster's leader, whose term this is. This applies to all alerts except that about a lost
+    /// quorum.
     Store(Option<u64>),
 }
 
@@ -153,7 +154,7 @@ impl Symptom {
         self.alert.split(':').next().unwrap_or_default()
     }
 
-    /// Whether the alert's name consists of these parts, or begins with them.
+    /// Whether the alert's name equals `parts`, or begins with `parts` and a colon.
     pub(super) fn is_within(&self, parts: &str) -> bool {
         self.alert
             .strip_prefix(parts)
@@ -219,7 +220,7 @@ impl AlertLedger {
         open.count() < MAX_OF_RULE / if new.level == Severity::Error { 1 } else { 2 }
     }
 
-    /// Notes who is to get each alert, and forgets receivers that are no longer configured.
+    /// Records which receivers are to get each alert, and forgets receivers that are no longer configured.
     pub(super) fn address(&mut self, config: &Config, silences: &[(String, AlertSilence)]) {
         self.failures.retain(|name, _| config.notify.contains_key(name));
         let has_only_postmaster = config.notify.values().all(is_postmaster);
@@ -244,7 +245,8 @@ impl AlertLedger {
         self.forget_resolved();
     }
 
-    /// What a receiver is to get now, errors first. The end of an alert is also sent during a silence, to close the incident.
+    /// The notifications that a receiver is to get now, errors first. The end of an alert is also sent during a silence, to close the
+    /// incident.
     pub(super) fn due(
         &self,
         receiver: &str,

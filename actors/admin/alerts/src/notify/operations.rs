@@ -238,7 +238,7 @@ impl Operation for AlertSilenceAdd {
     }
 }
 
-/// The command that makes a silence again.
+/// The command line that recreates a silence for its remaining time.
 fn line_of(alert: &str, silence: &AlertSilence, now: Timestamp) -> String {
     let left = print_duration(Duration::from_secs(silence.until.since(now).as_secs().max(1)));
     format!(

@@ -18,13 +18,15 @@ use crate::{AttentionKind, DailyReport, Severity};
 /// How long a command waits for a node. A node that does not answer is a problem of its own.
 pub(super) const COMMAND_WAIT: Duration = Duration::from_secs(1);
 
-/// Whether every node contributes to a rule. With shards, one node alone may be cut off from a database or from its owner.
+/// Whether the leader collects a rule's problems from every node. With shards that includes the cluster rule, because one node alone may
+/// be cut off from a database or from its owner.
 pub(super) fn is_collected(rule: &AlertRule, context: &AdminContext) -> bool {
     rule.is_checked_by_all()
         || (rule.kind == AttentionKind::Cluster && context.service::<SharedNode>().is_ok())
 }
 
-/// Appends the problems that `observed` lacks. The alerts of a node that does not answer stay as they are.
+/// Asks the other nodes for their problems, and appends those that `observed` lacks. The alerts of a node that does not answer stay as
+/// they are.
 pub(super) async fn add_to(observed: &mut Observation, context: &AdminContext, limit: Duration) {
     let others = context.others();
     let mut questions = Vec::new();
@@ -51,7 +53,8 @@ pub(super) async fn add_to(observed: &mut Observation, context: &AdminContext, l
 }
 
 fn add_problem(observed: &mut Observation, mut problem: Symptom, node: Option<&str>, context: &AdminContext) {
-    // The leader's observation also has what all nodes share. A rule that is unknown here comes from a later version.
+    // Skip the rules that are not collected from each node, which the leader's results also contain. Keep an unknown rule, which comes
+    // from a later version.
     let rule = AlertRule::of(&problem.alert);
     if rule.is_some_and(|rule| !is_collected(rule, context)) {
         return;

@@ -92,7 +92,7 @@ rules! {
 }
 
 impl AlertRule {
-    /// The rule of an alert, or of the first parts of its name.
+    /// Finds the rule for an alert's name, or for a prefix of that name. The rule's name is the part before the first colon.
     pub(super) fn of(alert: &str) -> Option<&'static Self> {
         RULES
             .iter()

@@ -69,7 +69,8 @@ pub(crate) struct ItemImporter {
     pub(super) is_dry_run: bool,
     /// Where the import reports its progress, if anywhere.
     pub(super) output: Option<Output>,
-    /// For each routine repair in the present file: how many items needed it, and the first of them.
+    /// For each kind of routine repair (such as a missing UID) in the current file: how many items needed it, and the names of the first
+    /// ones.
     routine: BTreeMap<String, (u64, Vec<String>)>,
 }
 
@@ -195,7 +196,7 @@ impl ItemImporter {
         self.account.collection(None, Some(kind)).map(Target::of)
     }
 
-    /// The collection of a name, which is added if need be; the default one if there is no room for another.
+    /// Finds the collection with this name, or adds it. Falls back to the default collection if the account has no room for another.
     async fn named(&mut self, name: &str, kind: CollectionKind) -> Result<Target, Problem> {
         let name = format!("{:.MAX_NAME$}", name.replace(char::is_control, " ").trim());
         if name.is_empty() {
@@ -282,7 +283,7 @@ impl ItemImporter {
         Ok(true)
     }
 
-    /// Whether the address book has all that a card says, under another UID.
+    /// Whether the address book already has a contact with all the details of this card, under another UID.
     async fn has_card(&mut self, target: &Target, item: &mut ImportedItem) -> Result<bool, Problem> {
         let Some(card) = item.card.take() else {
             return Ok(false);

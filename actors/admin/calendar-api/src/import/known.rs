@@ -44,7 +44,7 @@ const STAMPS: [&str; 8] = [
     "SEQUENCE",
 ];
 
-/// What an import remembers.
+/// What an import remembers from file to file: the known contact cards, and what a dry run has counted.
 #[derive(Default)]
 pub(super) struct KnownItems {
     /// The known cards of each address book, by the address book's key.

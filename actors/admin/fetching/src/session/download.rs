@@ -163,7 +163,7 @@ fn has_recovery_link(job: &FetchJob, header: &[u8]) -> bool {
         return false;
     };
 
-    // The Message-ID has the form of an address in the domain of the account.
+    // The Message-ID of a recovery mail has the form of an address in the account's domain, so check whether that domain is hosted here.
     match (
         message::EmailAddress::parse(&id),
         job.context.service::<Directory>(),

@@ -8,7 +8,7 @@ use crate::{
 };
 
 impl<'t> Layout<'t> {
-    /// The levels of a path that name folders.
+    /// The components of a path that become folder names, without leading directories such as that of a Thunderbird account.
     fn named(&self, path: &'t str) -> Vec<&'t str> {
         let account = self.account(path).map(|account| levels(account).len());
         let product = self.takeout(path).map(|(count, _)| count);
@@ -107,7 +107,8 @@ impl<'t> Layout<'t> {
         (Vec::from_iter(names).join("/"), folder)
     }
 
-    /// Whether the tree is one folder of a larger one: of Maildir++, or of mbsync or OfflineIMAP, which put UIDs into file names.
+    /// Whether the imported directory is a single folder out of a larger mail store: of Maildir++, or of mbsync or OfflineIMAP, which put
+    /// UIDs into file names.
     fn is_one_folder(&self) -> bool {
         if self.base > 0 || is_home_maildir(self.root) || !self.maildirs.contains("") {
             return false;

@@ -100,7 +100,7 @@ pub(crate) fn mail_fields(text: &[u8]) -> usize {
     names.filter(|name| fields::is_mail_field(name)).count()
 }
 
-/// Whether a line that is no separator comes so close to one that the user should know.
+/// Whether a line that is not taken for an mbox separator looks so much like one that the user should be warned.
 pub(crate) fn is_doubtful(text: &[u8]) -> bool {
     after_from(text).is_some_and(|rest| is_regular(rest) || mail_fields(after_line(text)) >= 2)
 }

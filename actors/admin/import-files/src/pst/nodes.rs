@@ -35,7 +35,7 @@ const MAX_SEEKS: u32 = 64;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Node {
     pub(super) data: u64,
-    /// The block that lists the nodes inside of it.
+    /// The id of the block that lists this node's subnodes.
     pub(super) children: Option<u64>,
 }
 

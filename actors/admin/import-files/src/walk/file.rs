@@ -296,7 +296,7 @@ impl<'w, 't> Source<'w, 't> {
         }))
     }
 
-    /// The member as a file in which a reader can seek, and whether that is its own file and not an unpacked copy.
+    /// Opens the member as a seekable file. Also returns whether that is the original file on disk, and not a temporary unpacked copy.
     fn file(
         &self,
         input: Input<'_>,
@@ -315,7 +315,7 @@ impl<'w, 't> Source<'w, 't> {
         Ok((Packed(copy, Meter::new(0)), false))
     }
 
-    /// The folder for what is in an archive.
+    /// The levels of the folder into which the content of this member is imported, if the member is an archive.
     fn parent(&self) -> Vec<String> {
         [
             self.walk.position.parent.clone(),

@@ -46,7 +46,8 @@ pub(super) enum Frame {
 }
 
 impl Frame {
-    /// The place and the text of a message or file. The text travels as it is, because postcard would take it byte by byte.
+    /// The position in the source (for reports) and the content of this frame's message or file. The content is sent raw, because
+    /// postcard would encode it byte by byte.
     fn text(&mut self) -> Option<(&str, &mut Vec<u8>)> {
         match self {
             Self::Entry(Entry::Mail(mail)) | Self::Labelled(mail, _) => Some((&mail.place, &mut mail.text)),

@@ -54,7 +54,7 @@ struct Occurrences {
     /// The last source that has the text, and its number of copies.
     source: u32,
     current: u32,
-    /// The mailbox for which a source had the text first.
+    /// The mailbox for which this message text was first found in a source.
     first_mailbox: u32,
 }
 
@@ -78,7 +78,7 @@ pub(crate) struct Importer {
     labels: Option<Labels>,
     /// Whether any source of this import has come from Gmail.
     has_seen_gmail: bool,
-    /// The origin of the last message of a Google Takeout, which names its file.
+    /// The first part of the identity of the last message from a Google Takeout. It tells which file the message came from.
     takeout_file: Option<Vec<u8>>,
     stored: StoredMessages,
     /// The fingerprints of the messages that this run has added.
@@ -137,7 +137,7 @@ impl Importer {
         Ok(())
     }
 
-    /// Learns that a source is Gmail's, and returns what its labels become.
+    /// Records that a source comes from Gmail, and returns whether its labels are imported as labels or as folders.
     pub(crate) const fn meet_gmail(&mut self) -> LabelsAs {
         self.has_seen_gmail = true;
         if self.labels.is_some() {
@@ -310,7 +310,8 @@ impl Importer {
         Ok(missing)
     }
 
-    /// Acts on the outcome of a claim, and returns whether the message is there.
+    /// Handles the result of looking for a message among the stored ones: counts a match, and makes any copy that another folder now
+    /// needs. Returns whether the account has the message.
     async fn accept(&mut self, found: Found, target: Target) -> Result<bool, Problem> {
         match found {
             Found::No => return Ok(false),
@@ -402,7 +403,7 @@ impl Importer {
         }
     }
 
-    /// The date of a message, or the current time.
+    /// Returns a message's date of arrival. Without one, returns the current time and says so in the report.
     pub(crate) fn date(&mut self, targets: &[Target], date: Option<Timestamp>) -> Timestamp {
         date.unwrap_or_else(|| {
             self.note(

@@ -31,7 +31,7 @@ const ATTEMPTS: usize = 10;
 const COLOURS: [&str; 7] = [
     "#3b78d8", "#d9822b", "#5a9e3a", "#8e5bd0", "#d0508f", "#2f8f83", "#7c8b88",
 ];
-/// The longest name that is its own keyword, as in the web app.
+/// The longest label name that is used unchanged as the label's IMAP keyword, as in the web app.
 const MAX_PLAIN_NAME: usize = 41;
 /// The longest name of a shared label.
 const MAX_NAME_CHARACTERS: usize = 225;

@@ -50,7 +50,8 @@ enum Claim {
 /// Where a message is: its mailbox, and whether it has `\Deleted`.
 type Place = (u32, bool);
 
-/// A folder that has lost its claim, and the message that it must get a copy of.
+/// A copy of a stored message that a folder must get, because the message that it was matched with turned out to match another folder
+/// better.
 pub(super) struct OwedCopy {
     pub(super) target: Target,
     pub(super) mailbox: u32,
@@ -70,9 +71,10 @@ pub(super) struct StoredMessages {
     messages: Vec<StoredMessage>,
     /// The messages whose text was not read yet, by Message-ID; `None` before the summaries are read.
     unread: Option<BTreeSet<(u64, u32)>>,
-    /// The unclaimed messages that were read, by the hash of their text. Some may have been claimed by fingerprint since.
+    /// The stored messages whose text was read and that no imported message has matched yet, by the hash of their text. Some may have
+    /// been matched by fingerprint since.
     free: BTreeSet<(u64, Place, u32)>,
-    /// The messages that are claimed for another mailbox than their own, by the hash of their text.
+    /// The stored messages that match an imported message for another mailbox than their own, by the hash of their text.
     lent: BTreeSet<(u64, Place, u32)>,
 }
 
@@ -105,7 +107,7 @@ impl StoredMessages {
         self.messages.len()
     }
 
-    /// Claims the message that an earlier run has imported, wherever the user has moved it.
+    /// Finds and reserves the stored message that an earlier run has imported from the same position, wherever the user has moved it.
     pub(super) fn claim_fingerprint(
         &mut self,
         fingerprint: Fingerprint,
@@ -143,7 +145,7 @@ impl StoredMessages {
         }
     }
 
-    /// Claims a message with the same text. Unless `may_lend`, it must be in the mailbox of `target`.
+    /// Finds and reserves a stored message with the same text. Unless `may_lend` is set, the message must be in the mailbox of `target`.
     pub(super) fn claim_text(
         &mut self,
         store: &Store,
@@ -192,7 +194,7 @@ impl StoredMessages {
         found
     }
 
-    /// Claims a message with the same text that is in another mailbox than the target's.
+    /// Finds and reserves a stored message with the same text that is in another mailbox than the target's.
     fn borrow(&mut self, text: u64, target: Target, folders: &Folders) -> bool {
         let mut from = 0;
         while let Some(entry) = self.free.range((text, (from, false), 0)..).next().copied()
@@ -209,7 +211,8 @@ impl StoredMessages {
         false
     }
 
-    /// Removes an entry of `free`, and claims its message if nothing else has.
+    /// Removes an entry from the unmatched messages (`free`), and reserves its message for `target`. Returns false if the message is
+    /// reserved already.
     fn take(&mut self, entry: (u64, Place, u32), target: Target) -> bool {
         self.free.remove(&entry);
         let (text, _, index) = entry;
@@ -285,7 +288,7 @@ impl StoredMessages {
         Ok(unread)
     }
 
-    /// How many messages of each folder are only in other mailboxes.
+    /// For each folder of the source, how many of its messages the account has only in other mailboxes.
     pub(super) fn elsewhere(&self) -> BTreeMap<Target, u64> {
         let mut counts = BTreeMap::new();
         for (.., index) in &self.lent {

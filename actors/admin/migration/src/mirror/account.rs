@@ -61,8 +61,8 @@ impl AccountMirror {
         output: Output,
     ) -> std::result::Result<Self, Problem> {
         let saved = mirror::mirror(&context.store.snapshot(), user.tenant, owner)?;
-        // Only an unfinished mirror insists on its server's name. After the finish nothing is deleted, and the old server often gets
-        // another name then.
+        // Require the same name for the old server only until the mirror is finished. After that a copy deletes nothing, and the old
+        // server often gets another name.
         if let Some(other) = saved
             .as_ref()
             .filter(|saved| saved.source != source && !saved.is_finished)
@@ -309,7 +309,7 @@ impl AccountMirror {
             .await
     }
 
-    /// Commits commands together with the record, if that has changed. It fails if the mirror was finished meanwhile.
+    /// Commits commands together with the mirror's record, if that has changed. Fails if the mirror was finished meanwhile.
     pub(super) async fn commit_with_record(
         &mut self,
         mut commands: Vec<Command>,

@@ -121,8 +121,8 @@ pub(super) async fn request(client: &mut ImapClient, uids: &BTreeSet<u32>) -> Re
 }
 
 impl AccountMirror {
-    /// Reads the next message that was requested into `fetched`, and removes its UID. `tail` gives the end of its id. Returns
-    /// false when the command is done.
+    /// Reads the next requested message into `fetched`, and removes its UID from `uids`. `tail` maps a UID to the last 64 bits of the
+    /// message's id. Returns false when the command is done.
     pub(super) async fn receive(
         &self,
         client: &mut ImapClient,

@@ -232,7 +232,7 @@ impl AccountMirror {
         Ok(Attempt::Done)
     }
 
-    /// The messages of the selected folder from a UID on, for this mailbox.
+    /// Lists the messages of the other server's selected folder from the UID `first` on. `key` is the local mailbox that gets them.
     pub(super) async fn list_source(
         &mut self,
         session: &mut RemoteSession,

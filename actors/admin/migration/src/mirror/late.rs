@@ -106,7 +106,8 @@ impl AccountMirror {
         together_or_alone(session, BTreeSet::from([uid]), fetch).await
     }
 
-    /// The copy of a folder, also if the user has renamed it. If it was deleted, or never existed, a mailbox of the same name.
+    /// The mailbox for mail that has arrived in a folder after the switch: the folder's copy, even if the user has renamed it, or else a
+    /// mailbox of the same name.
     async fn mailbox_for_late_mail(
         &self,
         folder: &SourceFolder,

@@ -235,7 +235,7 @@ fn naming(source: &SourceNaming) -> Naming {
     }
 }
 
-/// The owner of a stored name, and the name in that account.
+/// Splits a folder name, which may be that of a shared or public folder, into its owner and its name in the owner's account.
 fn locate(name: MailboxName) -> Option<(Owner, MailboxName)> {
     let (first, rest) = name.as_str().split_once(SEPARATOR).unwrap_or((name.as_str(), ""));
     match first {

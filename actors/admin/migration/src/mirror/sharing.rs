@@ -222,7 +222,8 @@ impl AccountMirror {
         let view = self.view();
         let marks = people::own_seen(&view, self.tenant, key.account, self.user)?.unwrap_or_default();
         if !view.has(&own_seen(self.tenant, key.account, self.user))? && self.facts.has_own_seen {
-            // The mere existence of this record gives the user their own read marks, also for later mail.
+            // Save an empty record: its mere existence gives the user their own `\Seen` flags in this account's folders, also for later
+            // mail.
             let save = Save::new(
                 &OWN_SEEN,
                 self.tenant,

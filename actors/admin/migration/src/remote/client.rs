@@ -127,7 +127,7 @@ impl ImapClient {
         Ok(client)
     }
 
-    /// Begins with a server that greets its client as logged in.
+    /// Starts a session that needs no login, because the server greets with PREAUTH.
     pub(crate) async fn logged_in(socket: Socket) -> Result<Self> {
         let mut client = Self::over(socket, BUFFER);
         match client.receive().await? {
@@ -180,7 +180,8 @@ impl ImapClient {
         })
     }
 
-    /// Whether a folder that shows this number of messages may have older ones, which nothing can reveal.
+    /// Whether a folder that shows this many messages may have older ones that the server hides, because the number equals its message
+    /// limit.
     pub(crate) fn may_hide_older(&self, shown: usize) -> bool {
         !self.capabilities.has("UIDONLY") && self.message_limit() == Some(shown)
     }
@@ -280,7 +281,7 @@ impl ImapClient {
         timed(self.deadline, self.stream.flush()).await
     }
 
-    /// The next response, or the whole of the one whose message was read; `None` when the command is done.
+    /// Reads the next response, or the rest of the response whose message text was just read. `None` when the command is done.
     pub(crate) async fn response(&mut self) -> Result<Option<ResponseItem>> {
         match self.receive().await? {
             Received::Response(response) => Ok(Some(response)),

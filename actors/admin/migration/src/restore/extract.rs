@@ -62,7 +62,8 @@ fn remove(path: &Path) -> io::Result<()> {
 }
 
 impl Extract {
-    /// Reads the backup twice: first to learn which message data the account has.
+    /// Extracts an account from a backup. Reads the backup twice: first to learn which message data the account has, and then to copy
+    /// that data.
     pub(super) fn read(
         config: &Config,
         wanted: &Wanted,
@@ -130,7 +131,7 @@ impl Extract {
         Ok(extract)
     }
 
-    /// The mailboxes of the account, or one with those below it.
+    /// The account's mailboxes in the backup: all of them, or only `top` and those below it.
     pub(super) fn mailboxes(
         &self,
         account: &FoundAccount,

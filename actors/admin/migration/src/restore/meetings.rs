@@ -76,7 +76,7 @@ fn missing_meetings(
     Ok(saves)
 }
 
-/// Notes in an organizer's record that the meeting was sent again after the backup, if colleagues have received that. The next change
+/// Records in an organizer's record that the meeting was sent again after the backup, if colleagues have received that. The next change
 /// then sends the whole meeting with a higher SEQUENCE than theirs. Blocks.
 fn supersede_later_versions(
     present: &View,

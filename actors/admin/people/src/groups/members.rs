@@ -12,7 +12,7 @@ use store::{command::SetProfile, record::people::GroupMail};
 
 use super::find;
 
-/// The most members that a receipt lists by name.
+/// The most members that are listed by name in the description of a change, which the command prints and the audit log stores.
 const MAX_NAMED: usize = 20;
 
 /// Refuses an address of the group's tenant that gets no mail: it is a typing error.
@@ -123,7 +123,8 @@ impl MemberChange {
     }
 
     pub(super) async fn make(self, context: &AdminContext) -> Result<Notes, Problem> {
-        // The guests come first, so that `group add` can tell from the accounts whether it was interrupted.
+        // Save the guests (members without an account) first, so that a repeated `group add` can tell from the member accounts whether it
+        // was interrupted.
         let group = (self.profile.tenant, self.profile.account);
         if self.profile.before != self.profile.after {
             commit(context, profiles::command(self.profile)).await?;

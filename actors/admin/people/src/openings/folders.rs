@@ -106,7 +106,7 @@ pub(super) fn own_links(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// How many files of a collection have a link, for each [state](link_state).
+/// How many files of a collection have a public link, for each [state](link_state).
 fn file_links(search: &Search<'_>, key: MailboxKey) -> Result<BTreeMap<String, usize>, Problem> {
     let mut counts = BTreeMap::new();
     for id in files_with_links(search.view, key)? {

@@ -64,7 +64,8 @@ fn recovery_addresses(search: &mut Search<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Whether the searched account, or a token that derives from it, has made a way into another account that has not ended for good.
+/// Whether a link or address that gives access to the account `target` was created by the searched account or one of its tokens, and has
+/// not been revoked for good.
 fn is_working_way_in(search: &Search<'_>, maker: &CredentialRef, target: AccountId) -> bool {
     let snapshot = search.snapshot;
     let administrator = search.account;

@@ -91,7 +91,8 @@ fn add_commands(
     Ok(())
 }
 
-/// The commands that give access back are only advice here: until the account is back, they would change the next holder of its address.
+/// Adds the findings about a deleted account to the report. The commands that give access back are only listed as advice: until the
+/// account is undeleted, they would change whoever has its address now.
 fn add_report(plan: &mut Plan, account: &RestoredAccount, own: Plan) {
     let address = &account.record.address;
     let holder = format!("deleted account {address}");

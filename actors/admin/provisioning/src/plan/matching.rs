@@ -14,7 +14,7 @@ use store::{
 use super::Planner;
 use crate::entry::{Entry, Source};
 
-/// An entry with its account.
+/// A person or group from the source, with the account that it is matched to.
 pub(super) struct Match<'a> {
     pub(super) entry: &'a Entry,
     pub(super) tenant: TenantId,
@@ -78,7 +78,7 @@ impl<'a> Planner<'a> {
         })
     }
 
-    /// The tenant of an address that the source may use.
+    /// The tenant of an address. Fails unless the address is in a local domain that the source may use.
     pub(super) fn tenant_of(&self, address: &EmailAddress) -> Result<TenantId, Problem> {
         let domain = domain_of_account(address)?;
         let tenant = read::tenant_of_domain(self.view, domain)?;

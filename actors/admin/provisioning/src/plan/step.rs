@@ -1,4 +1,4 @@
-//! The changes of one account.
+//! Plans the changes that make one account agree with its entry in an LDAP directory, a SCIM request or a CSV file.
 
 use std::collections::BTreeSet;
 
@@ -101,7 +101,7 @@ impl Step {
     }
 }
 
-/// A step while it is planned.
+/// The changes of one account while they are being planned.
 struct Draft<'a> {
     found: &'a Match<'a>,
     step: Step,
@@ -549,7 +549,7 @@ impl Planner<'_> {
         let Some(is_active) = found.entry.is_active else {
             return;
         };
-        // No source resumes what a file has suspended.
+        // Only LDAP and SCIM record that they have suspended an account. So no source resumes an account that a CSV file has suspended.
         let origin = profile.origin.as_mut().filter(|_| self.source.owner().is_some());
 
         if is_active && is_suspended && origin.as_ref().is_some_and(|origin| origin.has_suspended) {

@@ -77,7 +77,7 @@ fn schema(base: &str, kind: Kind) -> Value {
     })
 }
 
-/// An attribute with the usual characteristics, except for these. RFC 7643 §2.2
+/// The schema definition of an attribute: the default characteristics, overridden by those in `unusual`. RFC 7643 §2.2
 fn attribute(name: &str, unusual: Value) -> Value {
     let usual = json!({
         "name": name, "type": "string", "multiValued": false, "required": false, "caseExact": false,

@@ -41,7 +41,8 @@ fn comparisons(text: &str) -> Option<Vec<(String, String)>> {
         let attribute = without_schema(attribute).to_ascii_lowercase();
 
         rest = match after.strip_prefix('[') {
-            // `members[value eq "1"]`, or `emails[type eq "work"].value eq "a@example.org"`, of which the type is ignored.
+            // Parse `members[value eq "1"]`, or `emails[type eq "work"].value eq "a@example.org"`. In the second form, the type is
+            // ignored.
             Some(inner) => {
                 let (part, inner) = inner.trim_start().split_once(' ')?;
                 let (value, after) = equals(inner)?;

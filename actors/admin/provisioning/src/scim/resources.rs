@@ -302,7 +302,8 @@ impl Sent<'_> {
                 (given, family) if is_family_first && !given.is_empty() && !family.is_empty() => {
                     format!("{family}, {given}")
                 }
-                // The client only divides "Maria Garcia Lopez" at another space than `split_name` has guessed.
+                // Keep the stored name if the client has only divided a name such as "Maria Garcia Lopez" at another space than
+                // `split_name` has guessed.
                 (given, family)
                     if stored.starts_with(given)
                         && stored.ends_with(family)
@@ -321,7 +322,8 @@ impl Sent<'_> {
         };
         let (old, new) = (forms(self.old), forms(self.new));
         let is_unchanged = |name: &String| name.is_empty() || old.contains(name);
-        // Clients send all forms again, and these may differ for good, as "Miller, Alice" does.
+        // Clients send all forms of the name each time, and the forms may always differ, as "Miller, Alice" does. So keep the stored name
+        // if the first form, the display name, has not changed.
         let is_display_name_kept = !new[0].is_empty() && new[0] == old[0] && new[1] != old[1];
         new.into_iter()
             .find(|name| !is_unchanged(name))

@@ -51,7 +51,7 @@ pub(super) fn page(
     }
 }
 
-/// The accounts for which one comparison may hold.
+/// The accounts that may match one `attribute eq value` comparison of a filter, found by an index.
 fn candidates(
     snapshot: &DirectorySnapshot,
     tenant: TenantId,
