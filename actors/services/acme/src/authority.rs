@@ -35,7 +35,7 @@ use crate::{challenge::MAX_TOKEN, dns_challenge, https::send, inventory::Managed
 /// The backoff and the timeout for polling the state of an order.
 const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(Duration::from_secs(180));
 
-/// The authority of the configuration, for one order.
+/// The client for the configured ACME certificate authority, for one order.
 #[derive(Clone)]
 pub(crate) struct Authority {
     context: AdminContext,

@@ -40,7 +40,8 @@ pub(crate) struct MissedLookups {
     last: Instant,
 }
 
-/// Takes each step that is due. Returns whether a new name is still waiting.
+/// Updates the history of host names: activates new names that are ready, and forgets earlier names that are unused. Returns whether a
+/// new name is still waiting.
 pub(crate) async fn advance(context: &AdminContext, misses: &mut Misses) -> Result<bool, Problem> {
     let config = context.config();
     if !has_records(&config) {
@@ -71,7 +72,7 @@ pub(crate) async fn advance(context: &AdminContext, misses: &mut Misses) -> Resu
         }
         history.live.insert(name.clone());
         history.earlier.remove(name);
-        // The earlier names have had the mail until now.
+        // The earlier host names have received the mail until now, so mark them as in use at this time.
         history.earlier.values_mut().for_each(|in_use| *in_use = now);
         history.earlier_mx_until = history.earlier_mx_until.max(now + config.web.mta_sts_max_age);
         tracing::info!(target: "angarium::tls", %name, "a new host name is ready for mail");
@@ -122,7 +123,7 @@ fn has_certificate(context: &AdminContext, name: &DomainName) -> Result<bool, Pr
         .any(|certificate| certificate.covers(name.as_str()) && certificate.validity(now) == Validity::Valid))
 }
 
-/// Notes that an earlier name is still in use, or forgets the name. While DNS does not answer, the name stays.
+/// Records that an earlier name is still in use, or forgets the name. While DNS does not answer, the name stays.
 async fn watch_earlier_name(
     context: &AdminContext,
     config: &Config,

@@ -83,7 +83,7 @@ impl ManagedName {
     }
 }
 
-/// The certificates that were read from files, each with whether the server has made it itself.
+/// The certificates that were read from files, each with whether it is the server's own self-signed one.
 pub(crate) fn files(context: &AdminContext) -> Result<Vec<(Certificate, bool)>, Problem> {
     let certificates = context.service::<ListenerTable>()?.certificates();
     let all = certificates.iter().flat_map(|it| it.all()).cloned().enumerate();

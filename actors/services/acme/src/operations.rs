@@ -130,7 +130,8 @@ pub async fn certificates(context: &AdminContext) -> Result<Vec<CertificateRow>,
             None => without("pending"),
         };
 
-        // It is no error that a domain has not published one of its optional names.
+        // Report a name that is missing in DNS only if it is configured, is partly published, or has had a certificate. A domain need not
+        // publish its optional names.
         if let Some((absence, _)) = absence
             && (origin == Origin::Configuration || absence.is_spreading || row.expires.is_some())
         {
@@ -308,7 +309,7 @@ pub async fn tlsa_records(context: &AdminContext, host: &str) -> Result<Vec<Stri
     let mut files = inventory::files(context)?;
     files.retain(|(certificate, is_own)| !is_own && certificate.covers(host));
     if let Some((first, _)) = files.first() {
-        // Senders that cannot use the first certificate get one with the other kind of key.
+        // Also include a certificate with the other kind of key (RSA or ECDSA), which senders get if they cannot use the first.
         let other = files
             .iter()
             .map(|(it, _)| it)

@@ -12,7 +12,7 @@ use net::{DnsError, Resolver};
 
 use crate::inventory;
 
-/// Why a name cannot be used yet.
+/// Why no certificate can be ordered for a host name yet: DNS lacks the name, or gives a wrong answer for it.
 #[derive(Clone, Debug)]
 pub(crate) struct Absence {
     /// Some name servers have the name, so the others will probably follow soon.

@@ -179,7 +179,7 @@ pub(crate) fn tlsa_of_certificate(certificate: &Certificate) -> Option<String> {
 struct Renewer {
     context: AdminContext,
     shared: Renewals,
-    /// When the authority was last asked about a certificate, by the key of its record.
+    /// When the authority was last asked for a suggested renewal time, by the key of the certificate's record.
     suggested: HashMap<String, Instant>,
     /// When the expiry of a certificate was last reported, by name and source.
     warned: HashMap<(String, &'static str), Instant>,
@@ -217,7 +217,7 @@ pub(crate) async fn run(context: AdminContext, shared: Renewals) {
             tracing::error!(target: "angarium::tls", %why, "cannot check the certificates");
         }
 
-        // Until the next check of everything, only the names that wait get further rounds.
+        // Until the next full check of all certificates, further rounds handle only the names that are waiting for DNS or for a retry.
         let next_check = Instant::now() + INTERVAL;
         loop {
             let domains_changed = async {
@@ -237,7 +237,7 @@ pub(crate) async fn run(context: AdminContext, shared: Renewals) {
     }
 }
 
-/// The pause before the next round. A round that has failed is repeated with the next check of everything.
+/// The pause before the next round. A round that has failed is repeated with the next full check of all certificates.
 fn pause_after(round: Result<Duration, Problem>) -> Duration {
     match round {
         Ok(pause) => pause.max(SHORTEST_PAUSE),
@@ -270,7 +270,8 @@ impl Renewer {
         Box::pin(self.order_due(Duration::ZERO)).await
     }
 
-    /// Orders what is due, and returns the pause before the next round. `waited` is the time since the last check of everything.
+    /// Orders the certificates that are due, and returns the pause before the next round. `waited` is the time since the last full check
+    /// of all certificates.
     async fn order_due(&mut self, waited: Duration) -> Result<Duration, Problem> {
         let context = &self.context.clone();
         if !context.is_leading() {
@@ -420,7 +421,7 @@ impl Renewer {
         Ok(presence::require_leading_here(&config, name).await.err())
     }
 
-    /// Whether there is a new key that senders who use DANE accept.
+    /// Whether the certificate has a next key, and DANE senders would accept that key by now.
     async fn is_next_key_ready(
         &self,
         managed: &ManagedName,

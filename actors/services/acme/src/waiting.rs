@@ -35,7 +35,8 @@ struct WaitingName {
     absence: Absence,
     since: Instant,
     next_lookup: Instant,
-    /// Whether the next lookup is worth a round of its own. Most domains never publish some of their optional names.
+    /// Whether the name's next DNS lookup should happen before the next check of all names. Not all do, because most domains never
+    /// publish some of their optional names.
     is_urgent: bool,
 }
 
@@ -54,14 +55,15 @@ impl WaitingNames {
         self.names.retain(|name, _| is_kept(name));
     }
 
-    /// The ticket for [`Self::record`], if the name is due for a lookup.
+    /// If the name is due for a DNS lookup, returns the current count of DNS changes, which the caller passes to [`Self::record`] as its
+    /// ticket.
     pub(crate) fn begin_lookup(&self, name: &str) -> Option<u64> {
         let waiting = self.names.get(name);
         let is_due = waiting.is_none_or(|waiting| waiting.next_lookup <= Instant::now());
         is_due.then_some(self.changes)
     }
 
-    /// Notes that a lookup has not found a name. `is_required` tells that the name is in the configuration.
+    /// Records that a lookup has not found a name. `is_required` tells that the name is in the configuration.
     pub(crate) fn record(&mut self, ticket: u64, name: &str, absence: Absence, is_required: bool) {
         if ticket != self.changes {
             return;

@@ -160,7 +160,7 @@ impl Actor for ChangeFeed {
             }
             Msg::Elected => {
                 state.wake_queues();
-                // A read that began before the change may have missed mail.
+                // Cancel the running search for tenants with due mail: it began before this change, and may have missed mail.
                 state.reader.clear();
                 state.webhook_url = None;
                 state.timer = ctx.after(Duration::ZERO, Msg::StartQueues);
@@ -211,7 +211,7 @@ async fn follow_cluster(mut states: watch::Receiver<NodeState>, feed: Address<Ms
     let mut before = NodeState::default();
     loop {
         let state = states.borrow_and_update().clone();
-        // An actor that is still starting reads the store anyway.
+        // Ignore a failure to send these messages: an actor that is still starting reads the store anyway.
         if state.leading.is_some() && state.leading != before.leading {
             let _ = feed.cast(Msg::Elected);
         }
@@ -239,7 +239,8 @@ fn tenants_to_serve(store: &Store, share: &WorkShare, is_leading: bool) -> Resul
     tenants_with_due_in(&view, |partition| is_leading || share.has(partition))
 }
 
-/// Passes the groups to the actor one by one, so that its queue never holds more than one.
+/// Passes each group of committed changes to the actor and waits for it, so that the actor's message queue never holds more than one
+/// group.
 async fn follow(mut changes: Changes, feed: Address<Msg>) -> Result<(), ActorError> {
     while let Some(next) = changes.next().await {
         let is_handled = match next {
@@ -265,7 +266,7 @@ impl State {
         let args = &self.args;
         let share = args.node.share();
         let mut accepted: BTreeMap<TenantId, Vec<Arc<Spooled>>> = BTreeMap::new();
-        // For each domain on other servers, the first time at which it has mail.
+        // For each remote domain, the earliest time at which a delivery to it is due.
         let mut due: BTreeMap<(TenantId, &DomainName), Timestamp> = BTreeMap::new();
         for change in group.iter().flat_map(|committed| &committed.changes) {
             match change {

@@ -9,7 +9,8 @@ use store::apply::Change;
 
 use crate::spans::{TrailPart, is_sampled};
 
-/// Parts of trails, the oldest message first, each with the time from which its steps are to be sent.
+/// The parts of message trails (delivery logs) that are waiting to be exported, the oldest message first. Each has the time from which
+/// its steps are to be sent.
 pub(crate) type WaitingSteps = BTreeMap<(MessageId, TenantId, TrailPart), Timestamp>;
 
 /// The steps that the change feed has reported, and that have not been sent yet.
@@ -21,12 +22,14 @@ pub(crate) struct OtlpBacklog {
 }
 
 impl OtlpBacklog {
-    /// Notes the step that a change has written, if it is to be sent. Returns false if there is no room for it.
+    /// Adds the step of a message's trail (delivery log) that a change has written to the backlog, if the step is to be exported. Returns
+    /// false if the backlog is full.
     pub(crate) fn note(&mut self, change: &Change, since: Timestamp, config: &OtlpConfig) -> bool {
         let Some(key @ (message, ..)) = step_of(change) else {
             return true;
         };
-        // The arrival of a copy or a report adds a span to the trace of its origin.
+        // A generated copy or delivery report also adds a span to the original message's trace, so it counts if either message is
+        // sampled.
         let origin = match change {
             Change::Accepted(spooled) => spooled.arrival.made_from().map(|(_, origin)| origin),
             _ => None,

@@ -101,7 +101,7 @@ fn zipkin_outcome(response: &Response<Bytes>, spans: u64) -> ExportOutcome {
     let answered = format!("the collector answered {}", response.status());
 
     match response.status().as_u16() {
-        // Zipkin's own answer is empty, but a service that takes its format may add a receipt in JSON.
+        // Zipkin's own answer is empty, but a service that takes its format may send an acknowledgement in JSON.
         200..=299 if body.is_empty() || serde_json::from_slice::<Value>(body).is_ok() => {
             ExportOutcome::Accepted
         }

@@ -41,12 +41,13 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(600);
 /// The shortest time between two writes of the position.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
-/// How much older than its commit the time of a step may be, with the difference between the clocks of nodes.
+/// The longest time from the timestamp of a trail's step to its commit, including the difference between the clocks of nodes.
 const MAX_COMMIT_DELAY: Duration = Duration::from_secs(10);
-/// How much older than its commit the id of a message may be: it is made when the data begins.
+/// The longest time from the creation of a message's id to the message's commit. The id is made when the message's data begins to arrive.
 const MAX_RECEIVING: Duration = Duration::from_secs(3600);
 
-/// Runs until the store is closed. Without a URL it only deletes the position, so that the time without traces is never sent.
+/// Exports traces until the store is closed. Without `otlp.url` it only deletes the saved export position, so that mail from the time
+/// without an export is never exported later.
 pub(crate) async fn run(node: Node, config: OtlpConfig, reports: OtlpReports) {
     let Some(url) = &config.url else {
         if let Ok(Some(_)) = node.read_saved(OTLP_POSITION, SYSTEM_TENANT, ONLY).await

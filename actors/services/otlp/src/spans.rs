@@ -16,7 +16,7 @@ use store::{
     },
 };
 
-/// The steps of a trail that a change can have written.
+/// The part of a message's trail (delivery log) that one committed change can have written to.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum TrailPart {
     Arrival,
@@ -39,7 +39,7 @@ pub(crate) fn is_sampled(message: MessageId, config: &OtlpConfig) -> bool {
     (message.id().tail() as u32).is_multiple_of(config.sample_one_in)
 }
 
-/// A trail, sorted by its keys.
+/// Makes the spans for one message from the steps of its trail (delivery log), which are sorted by their keys.
 pub(crate) struct MessageSpans<'t> {
     pub(crate) steps: &'t [(TrailKey, TrailStep)],
     pub(crate) tenant: Option<&'t str>,
@@ -155,7 +155,8 @@ impl MessageSpans<'_> {
                 TrailEvent::Settled(Settlement::Deferred { next_due, .. }) => (before.at, next_due),
                 _ => (before.at, step.at),
             },
-            // A webhook becomes a recipient when its event happens, and the trail does not say which step that was.
+            // A webhook becomes a recipient only when its event happens, and the trail does not say when that was. So its time in the
+            // queue counts as zero.
             None if step.actor.ends_with(QUEUE_SUFFIX) => (step.at, step.at),
             None => (first.at, options.hold.map_or(first.at, |it| it.due(arrival.at))),
         };
@@ -191,7 +192,7 @@ impl MessageSpans<'_> {
     }
 }
 
-/// The results such as `spf=pass` with which verdicts begin, without their explanations.
+/// Span attributes for the results, such as `spf=pass`, at the beginning of the message's check verdicts. The explanations are left out.
 fn checks(arrival: &Arrival) -> Value {
     let is_word = |word: &str| word.chars().all(|c| c.is_alphanumeric() || "-_".contains(c));
     let results = arrival.verdicts.iter().flat_map(|verdict| {

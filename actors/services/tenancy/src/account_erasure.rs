@@ -1,5 +1,5 @@
 //! Erases accounts. The request is stored first, and what is left follows from the store, so the tenant keeper can continue the erasure
-//! after a crash or a legal hold. The same record is the receipt.
+//! after a crash or a legal hold. The stored request also serves as the receipt, which proves the erasure.
 //!
 //! Erasure is not an option of `account delete`, whose success means that the address is free. An erasure also succeeds under a legal
 //! hold, keeps a receipt, and needs a higher role.
@@ -36,10 +36,10 @@ use tokio::sync::Mutex;
 
 use crate::retention::TenantChoice;
 
-/// The most aliases that an erasure's receipt lists.
+/// The most aliases that are listed in an erasure's receipt (the record that proves the erasure).
 const MAX_ALIASES: usize = 100;
 
-/// Held during an erasure, so that the keeper and an administrator do not propose the same commands.
+/// Held during an erasure, so that the background actor (the tenant keeper) and an administrator do not propose the same commands.
 static ERASING: Mutex<()> = Mutex::const_new(());
 
 /// The erasures of a tenant's accounts.
@@ -99,8 +99,8 @@ pub(crate) async fn resume(context: &AdminContext, tenant: TenantId, id: Account
     refusals::forget_erased(context).await
 }
 
-/// The account, if it is to be deleted now, and the command that records the account's contents in the receipt. The command is rejected
-/// if the account is resumed meanwhile. Blocks.
+/// Prepares the first step of an erasure: returns the account, if it is to be deleted now, and the command that records its contents in
+/// the erasure's receipt. The command is rejected if the account is resumed meanwhile. Blocks.
 fn first_step(view: &View, tenant: TenantId, id: AccountId) -> Result<Option<(FoundAccount, Save)>, Problem> {
     let name = id.to_string();
     let found = record_of(view, tenant, id)?.zip(account_state(view, tenant, id)?);
@@ -164,7 +164,7 @@ fn stays(what: &str, until: Option<Timestamp>, why: &str) -> RemainingData {
     RemainingData { what, until, why }
 }
 
-/// Builds the receipt for the erasure of an account. Blocks.
+/// Builds the receipt for the erasure of an account: the report on its state, and on the data that remains. Blocks.
 fn receipt(
     view: &View,
     config: &Config,

@@ -62,7 +62,7 @@ pub struct TenantBranches {
 /// Tells whether a part of a branch has work, so that the branch must not end.
 type IsUsed = Arc<dyn Fn() -> bool + Send + Sync>;
 
-/// A part of each branch that comes from a crate above this one.
+/// An additional actor or supervisor in each tenant's supervision subtree, supplied by a crate that depends on this one.
 pub struct ExtraChild {
     /// The child to add to each tenant's branch. It runs only on the leader.
     pub child: Child,
@@ -200,7 +200,8 @@ impl TenantBranches {
         }
     }
 
-    /// Tells the local queue whether the rest of its branch has work.
+    /// Builds the callback that tells a tenant's local queue whether the tenant's other actors have work, so that they must not be
+    /// stopped as idle.
     fn is_used(
         &self,
         mailboxes: &Dynamic<MailboxActor>,
@@ -212,7 +213,7 @@ impl TenantBranches {
         let mailboxes = mailboxes.clone();
         let remote = remote.clone();
         Arc::new(move || {
-            // The scheduler of a former leader has left its flag as it was.
+            // Trust `has_remote_mail` only on the leader. On a former leader, the stopped scheduler has left the flag at its last value.
             let is_sending = if node.is_leading() {
                 has_remote_mail.load(Relaxed)
             } else {

@@ -26,14 +26,15 @@ use crate::{NamedTenant, find};
 /// How long a deleted tenant can be restored.
 pub(crate) const RESTORABLE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// Steps in a row without any effect after which an erasure gives up. A delivery may have been faster than a step.
+/// An erasure gives up after this many steps in a row have had no effect. A single step can fail because a concurrent delivery was
+/// faster.
 const MAX_FAILED_STEPS: u32 = 16;
 
 /// The note in an erasure's report about unreferenced objects in the bucket. An erasure follows the store's records, and so cannot find
 /// them.
 const ORPHANS_STAY: &str = "objects that no record names, as after a restore, stay until `bucket clean`";
 
-/// Held during a step, so that the keeper and an operator do not propose the same commands.
+/// Held during a step of an erasure, so that the background actor (the tenant keeper) and an operator do not propose the same commands.
 static STEP: Mutex<()> = Mutex::const_new(());
 
 /// Erases a deleted tenant, or continues an erasure that was interrupted.

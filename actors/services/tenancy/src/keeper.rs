@@ -159,7 +159,8 @@ fn log_failure<T>(task: &str, result: Result<T, impl Into<Problem>>) {
 }
 
 impl State {
-    /// Copies changed values of tiers into the plans of tenants, and sends notices.
+    /// Copies changed limits and features from the configured tiers into each tenant's stored plan, and sends the notices about limits
+    /// that are due.
     async fn apply_plan(&self, config: &Config, is_new: bool) {
         let (context, directory) = (&self.args.context, self.args.directory.snapshot());
         for (&id, tenant) in directory
@@ -244,7 +245,7 @@ impl State {
     }
 }
 
-/// What is to be removed.
+/// The tenants, accounts and records that a round of housekeeping is to remove.
 #[derive(Default)]
 struct Removal {
     tenants: BTreeSet<TenantId>,
@@ -287,7 +288,7 @@ impl Removal {
     }
 }
 
-/// Deleted tenants, days of usage and reports that have been kept for long enough. Blocks.
+/// Finds the deleted tenants, daily usage records and erasure reports that have been kept for long enough, and can be removed. Blocks.
 fn expired(
     store: &Store,
     view: &View,

@@ -68,7 +68,7 @@ pub(crate) async fn send_due(
     Ok(())
 }
 
-/// The notice to remember for a limit after this round, and whether to notify the tenant now.
+/// Decides about one limit of a tenant: returns the warning threshold to remember as notified, and whether to notify the tenant now.
 fn next_notice(meter: &Meter, last: Option<Notice>, today: Day) -> (Option<Notice>, bool) {
     // A limit of one, such as the domain of the free tier, is reached as a matter of course.
     let percent = if meter.limit > 1 { meter.percent() } else { 0 };

@@ -57,7 +57,8 @@ impl Quarantined {
         id: MessageId,
         message: SpoolMessage,
     ) -> Result<Option<Self>, Problem> {
-        // Junk that is not forwarded enters the quarantine after it was accepted. Users do not submit such mail.
+        // Skip mail that a user has submitted, unless it was quarantined on arrival. Only incoming junk that is not forwarded enters the
+        // quarantine later.
         if message.screening.quarantine.is_none() && message.login.is_some() {
             return Ok(None);
         }
@@ -177,7 +178,7 @@ pub async fn send_digests(
     directory: &DirectorySnapshot,
     pause: Duration,
 ) -> Result<usize, Problem> {
-    // The keeper and an administrator must not both send the same digests.
+    // The background actor (the tenant keeper) and an administrator must not both send the same digests.
     let Some(_lock) = context.try_lock("quarantine digests").await? else {
         return Ok(0);
     };
@@ -228,7 +229,7 @@ fn digest_name(account: AccountId) -> String {
     format!("{account}/quarantine-digest")
 }
 
-/// For each account whose digest is due: how many messages are new, and the newest of them. Blocks.
+/// For each account whose quarantine digest is due: the number of newly quarantined messages, and previews of the newest ones. Blocks.
 fn news(
     store: &Store,
     tenant: TenantId,

@@ -65,7 +65,7 @@ pub(crate) async fn send_due(context: &AdminContext, directory: &Directory) -> R
     Ok(())
 }
 
-/// The profiles that change, each with its warning if one is due. Blocks.
+/// The profile changes for the accounts whose quota warning level has changed, each with the account's usage if a warning is due. Blocks.
 fn changes(
     store: &Store,
     snapshot: &DirectorySnapshot,

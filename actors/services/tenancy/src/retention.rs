@@ -103,7 +103,8 @@ fn check_retention(keep: Duration) -> Result<(), Problem> {
     (keep >= MIN_RETENTION).then_some(()).ok_or_else(problem)
 }
 
-/// Archives count for no limit of a tenant, so its tier must allow them.
+/// Checks that the tenant's tier has the feature "archive". The check is needed because archived mail counts towards no limit of the
+/// tenant.
 async fn check_tier(context: &AdminContext, tenant: TenantId) -> Result<(), Problem> {
     let plan = context.read(move |store| plan(&store.snapshot(), tenant)).await?;
     let why = "the tier of the tenant lacks the feature \"archive\"; an operator can add it";

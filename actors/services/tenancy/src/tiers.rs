@@ -24,7 +24,7 @@ fn limit_of(tier: &Tier, resource: Resource) -> Option<u64> {
     (limit > 0).then_some(limit)
 }
 
-/// The plan with the current values of its tier, except for those that are adjusted.
+/// Returns a tenant's plan with the current limits and features of its tier, except for those that were set for this tenant alone.
 pub(crate) fn follow_tier(mut plan: TenantPlan, config: &Config) -> Result<TenantPlan, Problem> {
     let tier = plan.tier.as_ref().map(|name| {
         let unknown =
@@ -99,7 +99,7 @@ pub(crate) struct TierOptions {
 }
 
 impl TierOptions {
-    /// The plan with those values changed that were given.
+    /// Returns a tenant's plan (its tier, limits and features) with the given options applied.
     pub(crate) fn applied_to(self, mut plan: TenantPlan, config: &Config) -> Result<TenantPlan, Problem> {
         if let Some(tier) = self.tier {
             plan.tier = (tier != "none").then_some(tier);

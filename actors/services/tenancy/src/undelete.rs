@@ -15,8 +15,8 @@ use store::{
     view::View,
 };
 
-/// Writes or removes the mark in the store that says that deleted mail is kept for undeleting. On a full disk no deleted mail is kept,
-/// so that deleting makes room.
+/// Writes or removes the flag in the store that says that deleted mail is kept for undeleting. On a full disk no deleted mail is kept, so
+/// that deleting makes room.
 pub(crate) async fn follow_settings(context: &AdminContext, directory: &Directory) -> Result<(), Problem> {
     let config = context.config();
     let is_off = config.store.undelete_mail.is_zero();

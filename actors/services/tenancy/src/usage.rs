@@ -40,7 +40,8 @@ pub(crate) async fn record_sizes(context: &AdminContext, directory: &Directory) 
     record(context, &changed.await?).await
 }
 
-/// Moves the counts of API calls into the store. After a failure they are too low, never too high.
+/// Adds the API calls that this node has counted in memory to the stored usage. After a failure the stored counts are too low, never too
+/// high.
 pub(crate) async fn record_api_calls(context: &AdminContext, directory: &Directory) -> Result<(), Problem> {
     let calls = Vec::from_iter(std::mem::take(&mut *directory.api_calls()));
     record(context, &calls).await

@@ -252,7 +252,7 @@ impl Verdict {
     }
 }
 
-/// Checks domains. What does not depend on the domain is tried once.
+/// Checks the DNS records of domains. Tests that do not depend on the domain run only once, and their results are cached.
 pub struct Checker<'c> {
     context: &'c AdminContext,
     config: &'c Config,
@@ -276,7 +276,7 @@ struct DomainTest<'t> {
     edges: &'t [IpAddr],
     prober: &'t Prober<'t>,
     dns: &'t Resolver,
-    /// `dns`, and a resolver for each name server of the domain.
+    /// The resolver `dns`, followed by a resolver for each name server of the domain.
     resolvers: Vec<&'t Resolver>,
     /// Whether `dns` asks the name servers of the domain.
     is_authoritative: bool,
@@ -314,7 +314,8 @@ impl<'c> Checker<'c> {
             let names = HostNames::read(self.context, self.config).await?;
             let config = names.allowing_earlier(&edges::seen_from_outside(self.config, &edges));
 
-            // The listed records are lines of the domain's zone, and the host name may be in another zone.
+            // The records are listed as lines of the domain's zone, so include the host name's addresses only if the host name is in that
+            // zone.
             let mut records = Vec::new();
             let host = &config.server.hostname;
             if is_in_zone(host, &domain.name) {

@@ -33,14 +33,15 @@ use store::{
 };
 use tokio::sync::Mutex;
 
-/// The key of the publication with the addresses and TLSA records of the server, which all domains share.
+/// The key under which the server's own A, AAAA and TLSA records are stored among the published domains. All domains share these records.
 pub(crate) const HOSTS: &str = ".";
 
-/// The lock that is held from reading a publication until it is saved. Clones share the same lock.
+/// The lock that is held from reading a domain's publication (the stored state of its published DNS records) until that state is saved.
+/// Clones share the same lock.
 #[derive(Clone, Default)]
 pub struct Publishing(pub(crate) Arc<Mutex<()>>);
 
-/// How far a plan may go.
+/// Which changes of DNS records a plan is allowed to make.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mandate {
     /// An unattended run, which must not change where the domain's mail goes.
@@ -51,7 +52,7 @@ pub(crate) enum Mandate {
     MoveMail,
 }
 
-/// Makes plans and carries them out.
+/// Plans changes of DNS records, and carries them out at the DNS providers.
 pub(crate) struct Planner<'p> {
     context: &'p AdminContext,
     config: &'p Config,
@@ -101,8 +102,8 @@ pub(crate) async fn save(
     context.save(PUBLICATIONS, SYSTEM_TENANT, key, publication).await
 }
 
-/// The published domains whose records are not kept right, each with the reason. A failure of the server's own address records is
-/// reported under the first domain.
+/// The published domains whose records could not be kept up to date, each with the reason. A failure of the server's own address records
+/// is reported under the first domain.
 pub async fn failures(context: &AdminContext) -> Result<Vec<(String, String)>, Problem> {
     let config = context.config();
     let mut publications = all(context).await?;

@@ -37,16 +37,17 @@ pub struct State {
     has_new_settings: bool,
 }
 
-/// The last comparison with DNS for each publication, by the publication's key.
+/// The last comparison with DNS for each published domain, and for the server's own records, by the key under which they are stored.
 type Schedule = HashMap<String, Comparison>;
 
 struct Comparison {
-    /// The keys and policies with which the comparison was made.
+    /// The values, such as DKIM keys and policies, with which the comparison was made. A change of them triggers a new comparison.
     inputs: Vec<String>,
     next: Instant,
     /// How many comparisons in a row have failed.
     failures: u32,
-    /// The section of a provider that has reached its request limit, and the time until which none of its zones is compared.
+    /// The configuration section of a DNS provider that has reached its request limit, and the time until which none of its zones is
+    /// compared.
     throttled: Option<(String, Instant)>,
 }
 
@@ -97,7 +98,7 @@ impl Actor for DnsPublisher {
     }
 }
 
-/// Compares what is due or has changed.
+/// Compares with DNS the records of each published domain that is due for a check, or whose keys or policies have changed.
 async fn round(context: &AdminContext, schedule: &mut Schedule) -> Result<(), Problem> {
     let publications = publish::all(context).await?;
     schedule.retain(|key, _| publications.contains_key(key));
@@ -172,7 +173,8 @@ async fn round(context: &AdminContext, schedule: &mut Schedule) -> Result<(), Pr
     Ok(())
 }
 
-/// Whether the provider of a section wants a pause. A provider's request limits are for the whole account.
+/// Whether the DNS provider of a configuration section has asked for a pause. A provider's request limits apply to all zones of the
+/// account.
 fn is_throttled(schedule: &Schedule, section: &str) -> bool {
     let mut throttled = schedule.values().filter_map(|last| last.throttled.as_ref());
     throttled.any(|(other, until)| other == section && Instant::now() < *until)
@@ -189,15 +191,15 @@ fn is_in_unavailable_shard(context: &AdminContext, key: &str) -> bool {
     tenant.is_some_and(|tenant| !context.store.is_available(tenant))
 }
 
-/// What a publication is about.
+/// Whose DNS records are published: those of the server's own host names, or those of a domain.
 enum Subject {
     Hosts,
     Domain(TenantId, Domain),
 }
 
 impl Subject {
-    /// Reads what a publication is about. `None` if the domain was released or deleted. Whoever adds it again does not inherit the
-    /// operator's consent.
+    /// Reads whose DNS records are stored under `key`. `None` if the domain was released or deleted: whoever adds the domain again does
+    /// not inherit the operator's consent to publishing.
     async fn read(context: &AdminContext, key: &str) -> Result<Option<Self>, Problem> {
         if key == HOSTS {
             return Ok(Some(Self::Hosts));
@@ -215,7 +217,7 @@ impl Subject {
         })
     }
 
-    /// The values that the publication's records depend on, besides the settings.
+    /// The values, such as keys and addresses, that these DNS records depend on, besides the settings.
     async fn inputs(&self, context: &AdminContext, config: &Config) -> Result<Vec<String>, Problem> {
         let mut inputs = Vec::new();
         match self {

@@ -174,7 +174,7 @@ impl Operation for SelfServiceSet {
             .await?;
         refresh_open_apps(context, call, tenant).await?;
 
-        // The notes name what the directory now enforces, which the tier and the other features also decide.
+        // Base the remarks in the answer on what is now enforced, which also depends on the tier and on the other features.
         let after = current_snapshot(context).await?;
         for &feature in SelfService::ALL {
             let is_allowed = after.allows(tenant, feature);

@@ -275,7 +275,7 @@ fn markup_at(rest: &str, is_html: bool) -> Option<Piece<'_>> {
     Some(Piece { kind, source })
 }
 
-/// What is left of a template for a person.
+/// The pieces of a signature template that remain for a person, after the parts with only empty placeholders are left out.
 fn kept_pieces<'t>(pieces: &[Piece<'t>], person: &Person<'_>) -> Vec<Piece<'t>> {
     let mut kept: Vec<Piece<'t>> = Vec::new();
     for line in pieces.split_inclusive(Piece::ends_line) {

@@ -28,8 +28,8 @@ pub(super) enum Path {
     Local,
     /// This machine has no route, or for IPv6 no public address.
     Missing,
-    /// The connection leaves from a private address. The router may have the target itself,
-    /// and then treats this machine unlike the internet.
+    /// The connection leaves from a private address, through a NAT router. The target may be that router's own public address, and the
+    /// router then treats this machine differently from clients on the internet.
     Private,
     /// The connection leaves from this public address, as a connection of anybody else does.
     Public(IpAddr),
@@ -94,7 +94,8 @@ impl Checker<'_> {
         }
     }
 
-    /// Many providers block connections to port 25. Silence there is a fault only if the other ports of this server are silent, too.
+    /// The verdict if a connection to a mail server gets no answer. Many providers block port 25, so that is a fault only if the other
+    /// ports of this server do not answer either.
     async fn judge_silent_mail_server(&self, host: &str, to: SocketAddr, error: &io::Error) -> Verdict {
         if !matches!(Path::to(to), Path::Public(_)) {
             return judge_silence(host, to, error);

@@ -21,7 +21,7 @@ const WEB_LABELS: [&str; 3] = ["autoconfig", "autodiscover", "mta-sts"];
 /// The most CAA records of one name that a row shows. Further records are still evaluated.
 const MAX_SHOWN: usize = 8;
 
-/// The CAA records that decide about some names.
+/// The CAA records that apply to some host names, with those names.
 #[derive(Default)]
 struct RelevantSet {
     records: Vec<CaaRecord>,
@@ -52,7 +52,7 @@ impl DomainTest<'_> {
                     }
                 }
                 Err(error) if is_ordered => rows.push(unanswered(name, &error)),
-                // This server orders nothing that the failed lookup could stop.
+                // A failed CAA lookup does not matter for a name for which this server orders no certificate.
                 Ok(None) | Err(_) => {}
             }
         }

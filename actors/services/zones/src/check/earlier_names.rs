@@ -5,7 +5,8 @@ use directory::{dns::DnsState, host_names::HostNames};
 use super::{CheckResult, CheckedRecord, DomainTest, Purpose, Verdict};
 
 impl DomainTest<'_> {
-    /// The MX record of a new host name is missing, but no mail is lost while an earlier name answers for the domain.
+    /// Softens the verdict if the MX record of a new host name is missing: no mail is lost while the MX records name an earlier host name
+    /// that still answers.
     pub(super) async fn allow_for_earlier_names(&self, row: &mut CheckedRecord, names: &HostNames) {
         let lacks_mx = row.purpose == Purpose::Incoming && row.record.state_code == DnsState::Different;
         if !lacks_mx || names.earlier.is_empty() {

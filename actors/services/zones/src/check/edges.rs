@@ -56,7 +56,7 @@ pub(super) async fn address_records(dns: Option<&Resolver>, host: &str, edges: &
     rows
 }
 
-/// A failure, unless the host name has the addresses of the edges and no other.
+/// A failing verdict, unless the host name has exactly the addresses of the edges (the public relay nodes). `None` if it has them.
 pub(super) async fn wrong_address(dns: &Resolver, host: &str, edges: &[IpAddr]) -> Option<Verdict> {
     let rows = address_records(Some(dns), host, edges).await;
     let row = rows.iter().find(|row| row.state_code.is_wrong())?;

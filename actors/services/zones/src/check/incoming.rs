@@ -83,7 +83,7 @@ impl Checker<'_> {
         !keys.is_empty() && self.shows_key(&self.config.server.hostname, address, &keys).await == Some(true)
     }
 
-    /// Whether the mail server at an address shows the key of one of these records; `None` if it cannot be reached.
+    /// Whether the mail server at an address presents the key of one of these TLSA records; `None` if it cannot be reached.
     pub(crate) async fn shows_key(
         &self,
         host: &DomainName,
@@ -93,7 +93,8 @@ impl Checker<'_> {
         Some(self.demand_key(host, address, records).await?.is_ok())
     }
 
-    /// Starts TLS, and accepts only the keys of these records; `None` if the server cannot be reached.
+    /// Starts TLS with the mail server at an address, and accepts only the keys of these TLSA records; `None` if the server cannot be
+    /// reached.
     async fn demand_key(
         &self,
         host: &DomainName,
@@ -179,7 +180,8 @@ impl DomainTest<'_> {
         let meant = servers.filter(|server| record.name.ends_with(&format!("._tcp.{}", server.host)));
         let verdict = Verdict::worst(meant.map(|server| server.dane.clone()));
 
-        // The test has seen only the key that most senders get, not the RSA key or one that is to come.
+        // The test has seen only the key that most senders get, and not the RSA key or a future key. So a missing TLSA record for those
+        // keys is still reported.
         if verdict.result == CheckResult::Works && record.state_code == DnsState::Missing {
             return Verdict::not_checked(
                 "DANE works through another TLSA record, but this key has no TLSA record: publish this record, too",
@@ -382,7 +384,8 @@ impl DomainTest<'_> {
         Ok(addresses)
     }
 
-    /// A lookup of addresses succeeds if DNS answers for one version of IP. Addresses of the other version are then not tried.
+    /// A "not checked" verdict if the lookup of the host's A or AAAA records fails. The usual address lookup succeeds if only one of the
+    /// two answers, and the other addresses are then not tested.
     pub(super) async fn unlisted_addresses(&self, host: &str) -> Option<Verdict> {
         let name = Name::from_ascii(format!("{host}.")).ok()?;
         for kind in [RecordType::A, RecordType::AAAA] {

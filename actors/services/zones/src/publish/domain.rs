@@ -26,7 +26,7 @@ use super::{
 };
 use crate::check::{Purpose, inherited::InheritedPolicy, outgoing::ways, syntax};
 
-/// What the decisions about a domain depend on.
+/// The facts about a domain on which the decisions about its DNS records depend.
 struct Situation<'s> {
     domain: &'s DomainName,
     tenant: String,
@@ -131,7 +131,8 @@ impl Planner<'_> {
             if record.name.contains("._domainkey.") {
                 return Some(keep);
             }
-            // The merge of the SPF record forgets an added address once the address has left that record.
+            // Never expire an entry for an address that this server has added to the SPF record. The SPF merge forgets the entry once the
+            // address has left that record.
             if spf::is_added_address(record) {
                 return None;
             }
@@ -227,8 +228,8 @@ impl Planner<'_> {
                 set.wanted = set.own.clone();
                 Decision::Set(set.found.clone())
             }
-            // Two SPF records are left over from a change by an old version or one that a crash has interrupted, and are merged in any
-            // case.
+            // An unattended run leaves SPF alone while another server has the mail, unless there are two SPF records. Those are left over
+            // from an old version or from a crash, and are always merged.
             Purpose::Spf
                 if situation.is_mail_elsewhere
                     && self.mandate == Mandate::Maintain

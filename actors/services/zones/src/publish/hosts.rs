@@ -70,7 +70,7 @@ impl Planner<'_> {
             }
         }
 
-        // The records of an earlier host name stay: clients and other domains may still use it.
+        // Keep the records of an earlier host name, because clients and other domains may still use that name.
         let grace = if self.context.cluster.is_some() {
             CERTIFICATE_SPREAD
         } else {
@@ -186,7 +186,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// The A and the AAAA records of a name. The records that the server has published are wanted.
+    /// Reads the A and the AAAA records of a name at the DNS provider. The values that this server has published count as the wanted
+    /// ones.
     async fn read_addresses(&mut self, plan: &Plan, name: &str) -> Result<[RecordSet; 2], Problem> {
         let ipv4 = self.read_set(plan, name, "A", plan.own(name, "A")).await?;
         let ipv6 = self.read_set(plan, name, "AAAA", plan.own(name, "AAAA")).await?;
@@ -291,7 +292,8 @@ impl Planner<'_> {
         }
 
         for address in dns.addresses(host.as_str()).await?.records {
-            // Behind NAT an address may not be reachable from this machine. Then the operator's word that it is ours counts.
+            // Behind NAT an address may not be reachable from this machine. It then counts as this server's if it is among the records
+            // that this server publishes.
             let is_own = plan
                 .publication
                 .own

@@ -21,11 +21,12 @@ const NAMED_ADDRESSES: &str = "named-addresses";
 pub(super) enum Location {
     /// The addresses lead to this server.
     Here,
-    /// The operator has named the public addresses while on this machine. Behind NAT, the server often cannot verify them.
+    /// The operator has given these public addresses with `--address` on this machine. Behind NAT, the server often cannot verify them.
     AsNamed,
     /// The published addresses do not lead to this machine, which has these addresses instead.
     Moved(Vec<IpAddr>),
-    /// This machine has these addresses, but our key was seen at the published ones: by a gateway, or at the machine before a move.
+    /// This machine has these addresses, but a server with our TLS key answers at the published ones. That is either a gateway, or the
+    /// machine from before a move.
     Ambiguous(Vec<IpAddr>),
     /// This server was not seen at the published addresses, and does not know its public addresses.
     Unknown,
@@ -72,7 +73,8 @@ impl Planner<'_> {
         })
     }
 
-    /// Fails unless the host name leads to this server. Returns a remark if only the operator's word says so.
+    /// Fails unless the host name leads to this server. Returns a remark if the only evidence is that the operator has given the
+    /// addresses with `--address`.
     ///
     /// Addresses that the server has not published matter only if mail comes here: before that, such addresses may belong to
     /// the previous server.
@@ -106,7 +108,8 @@ impl Planner<'_> {
                     "{record}, as was named on this machine; that cannot be checked from here, and `--address` changes it"
                 )));
             }
-            // Each node that may become the leader would need the operator's word.
+            // In a cluster, an unattended run does not fail here. Otherwise the operator would have to give `--address` on each node that
+            // may become the leader.
             Location::Unknown if self.mandate == Mandate::Maintain && self.context.cluster.is_some() => {
                 return Ok(None);
             }
@@ -126,7 +129,8 @@ impl Planner<'_> {
         Err(Problem::failed(doubt))
     }
 
-    /// Notes the addresses that the operator has named, if any.
+    /// Saves the IP addresses that the operator has given with `--address`, if any, to a file in the data directory. Later runs on this
+    /// machine then count them as this server's addresses.
     pub(super) async fn remember_named_addresses(&self) -> Result<(), Problem> {
         if self.addresses.is_empty() {
             return Ok(());
@@ -168,8 +172,8 @@ impl Planner<'_> {
     }
 }
 
-/// Tells machines apart if the data directory was copied. Private and IPv6 addresses are left out, because such addresses
-/// change without a move.
+/// The line that identifies this machine by its public IPv4 addresses, so that a data directory that was copied to another machine is
+/// noticed. Private and IPv6 addresses are left out, because they change without a move.
 fn machine_line() -> String {
     let mut addresses = net::default_sources();
     addresses.retain(|address| address.is_ipv4() && net::is_public(*address));

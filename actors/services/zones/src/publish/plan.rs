@@ -97,18 +97,19 @@ impl ZoneChanges {
 
 pub(crate) struct Plan {
     key: String,
-    /// The publication after this plan. Its own records include those that are to be added or deleted.
+    /// The stored state of the domain's published records (its publication) after this plan. Its list of own records includes those that
+    /// are to be added or deleted.
     pub(crate) publication: Publication,
     changes: Vec<Change>,
     kept: Vec<String>,
     /// What is broken in the zone and stays broken, with what to do by hand.
     faults: Vec<String>,
     not_checked: Vec<String>,
-    /// A name whose records the API shows, and the name servers were not seen to have.
+    /// A name whose records the provider's API shows, but that the name servers were not seen to serve.
     unserved: Option<String>,
     /// Name and value of each record that is still needed.
     wanted: Vec<(String, String)>,
-    /// Own records that are no longer needed, and are gone once the changes are made.
+    /// The records that this server has published and no longer needs. They are gone once the changes are made.
     expired: Vec<OwnRecord>,
     /// Whether the name `mta-sts` still leads to another server after this plan.
     pub(super) is_policy_elsewhere: bool,
@@ -194,14 +195,16 @@ impl Plan {
         outcome.add_unchecked(&self.not_checked);
     }
 
-    /// Notes which of the values are our own, and returns the change that gives the set these values.
+    /// Records which of the values this server publishes as its own, and returns the change that gives the record set exactly these
+    /// values.
     fn set(&mut self, set: &RecordSet, values: &[String]) -> Option<Change> {
         for value in set
             .wanted
             .iter()
             .filter(|value| values.contains(value) && !set.own.contains(value))
         {
-            // Other senders may rely on SPF, and on a key or a policy that was there before.
+            // Do not count a record as this server's own if other senders may rely on it: SPF, and a DKIM key or DMARC policy that was
+            // there before.
             let is_shared = value.starts_with("v=spf1")
                 || (set.name.starts_with("_dmarc.") && self.publication.replaced_dmarc.is_some())
                 || (set.name.contains("._domainkey.") && set.found.contains(value));
@@ -218,7 +221,7 @@ impl Plan {
         let add = Vec::from_iter(values.iter().filter(|value| !set.found.contains(value)).cloned());
         let mut delete = Vec::new();
         for (index, value) in set.found.iter().enumerate() {
-            // Version 1.1.0 has added its texts at OVH again with each attempt.
+            // Also delete duplicates of a wanted value. At OVH, version 1.1.0 added its TXT records again with each attempt.
             let is_copy =
                 set.wanted.contains(value) && set.found.iter().take(index).any(|other| other == value);
             if is_copy || !values.contains(value) {
@@ -238,7 +241,7 @@ impl Plan {
     }
 }
 
-/// Says so if the values contain two records of a standard that allows a name only one.
+/// An error text if the values contain two TXT records of a kind, such as SPF, of which a name may have only one.
 fn rivalry(name: &str, values: &[String]) -> Option<String> {
     let (first, second) = values
         .iter()
@@ -266,7 +269,7 @@ impl Planner<'_> {
         })
     }
 
-    /// Adds a decision to the plan.
+    /// Adds the decision about one set of DNS records to the plan.
     pub(super) async fn enter(
         &mut self,
         plan: &mut Plan,
@@ -276,7 +279,7 @@ impl Planner<'_> {
         plan.wanted
             .extend(set.wanted.iter().map(|value| (set.name.clone(), value.clone())));
 
-        // An alias must be alone at its name. RFC 1034 §3.6.2
+        // A CNAME record must be the only record at its name. RFC 1034 §3.6.2
         if set.found.is_empty() && matches!(&decision, Decision::Set(values) if !values.is_empty()) {
             let rivals: &[&str] = if set.kind == "CNAME" {
                 &["A", "AAAA", "TXT"]
@@ -342,7 +345,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Plans to delete the own records that have not been wanted for their time of grace. With `None`, a record stays.
+    /// Plans to delete the records that this server has published, once they have been unneeded for their grace period. A record for
+    /// which `grace` returns `None` stays.
     pub(super) async fn expire(
         &mut self,
         plan: &mut Plan,

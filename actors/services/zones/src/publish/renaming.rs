@@ -12,8 +12,8 @@ use store::record::zone::Publication;
 use super::{Mandate, Planner, hosts::owns_address, plan::RecordSet, rules};
 
 impl Planner<'_> {
-    /// Changes which MX records are wanted. Returns whether the MX records of new names, and the records for mail clients, have
-    /// to wait.
+    /// Adjusts the wanted MX records while the server's host name changes. Returns whether the MX records of new names, and the records
+    /// for mail clients, have to wait.
     pub(super) async fn order_mx_of_host_names(
         &self,
         set: &mut RecordSet,
@@ -57,7 +57,8 @@ impl Planner<'_> {
         Ok(false)
     }
 
-    /// Whether an earlier name may lead here. An MX record of a name that leads to another machine would send a part of the mail there.
+    /// Whether an earlier host name of the server may still resolve to this machine. An MX record of a name that leads to another machine
+    /// would send a part of the mail there.
     async fn may_lead_here(&self, name: &DomainName, hosts: &Publication, dns: &Resolver) -> bool {
         if owns_address(hosts, name.as_str()) {
             return true;

@@ -49,7 +49,8 @@ pub(super) fn mx(set: &RecordSet, allies: &[&str], mandate: Mandate) -> Decision
     Decision::Set(values)
 }
 
-/// Decides about records that lead to the mail server, and so move with the mail.
+/// Decides about records that point to the mail server. Values that somebody else has published are replaced only when the mail is moved
+/// here.
 pub(super) fn service(set: &RecordSet, mandate: Mandate) -> Decision {
     match set.foreign() {
         Some(other) if mandate != Mandate::MoveMail => Decision::Keep(format!(

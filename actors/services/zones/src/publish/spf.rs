@@ -32,7 +32,7 @@ pub(super) struct Merger<'m, D> {
     pub(super) dns: &'m D,
     /// The name that has the SPF record.
     pub(super) name: &'m str,
-    /// The publication with the A and AAAA records of this server.
+    /// The stored state of the A and AAAA records that this server publishes for itself.
     pub(super) hosts: &'m Publication,
     /// Whether the MX records lead here after this plan.
     pub(super) has_mail: bool,
@@ -131,7 +131,7 @@ impl<D: Dns> Merger<'_, D> {
         )))
     }
 
-    /// The senders that the record has neither by name nor by all their addresses.
+    /// The senders that the SPF record allows neither by name nor by all their IP addresses.
     fn missing_senders<'s>(&self, record: &str, senders: &[&'s str]) -> Vec<&'s str> {
         let mut missing = Vec::new();
         for &sender in senders {
@@ -276,7 +276,7 @@ impl<D: Dns> Merger<'_, D> {
         found.map_err(|DnsFailure| forecast::unanswered(host))
     }
 
-    /// DNS with this SPF record, and the present MX records.
+    /// A simulated DNS that has this SPF record, and the present MX records.
     fn before_move<'f>(&'f self, record: &'f str) -> Forecast<'f, D> {
         Forecast {
             dns: self.dns,
@@ -288,7 +288,7 @@ impl<D: Dns> Merger<'_, D> {
         }
     }
 
-    /// DNS with this SPF record, and the MX records of this plan.
+    /// A simulated DNS that has this SPF record, and the MX records as they are after the plan.
     fn after_plan<'f>(&'f self, record: &'f str) -> Forecast<'f, D> {
         Forecast {
             mx: MxChange {

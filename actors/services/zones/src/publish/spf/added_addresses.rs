@@ -14,7 +14,7 @@ use crate::publish::{
     plan::{Plan, RecordSet},
 };
 
-/// Whether an own record stands for a term that this server has added to an SPF record.
+/// Whether a stored entry is not a real DNS record, but stands for an `ip4:` or `ip6:` term that this server has added to an SPF record.
 pub(in crate::publish) fn is_added_address(record: &OwnRecord) -> bool {
     record.kind == "TXT" && (record.value.starts_with("ip4:") || record.value.starts_with("ip6:"))
 }
@@ -40,7 +40,8 @@ impl<D> Merger<'_, D> {
         let mut former = Vec::from_iter(added.map(|own| own.value.clone()));
         former.retain(|term| !present.contains(term) && !senders.contains(&term.as_str()));
 
-        // Addresses that the operator has set may be those of a gateway, while mail still leaves from the added address.
+        // Remove an added address only if this server publishes the addresses of its hosts itself. Addresses that the operator has set
+        // may be a gateway's, while mail still leaves from the added address.
         let mut hosts = senders.iter().filter_map(|sender| terms::host_of(sender, name));
         let knows_addresses = hosts.all(|host| !own_addresses(self.hosts, host).is_empty());
 

@@ -40,7 +40,7 @@ pub(super) struct Forecast<'f, D> {
     /// The name that gets `record` as its SPF record, and whose MX records change.
     pub(super) name: &'f str,
     pub(super) record: &'f str,
-    /// The publication with the A and AAAA records of this server.
+    /// The stored state of the A and AAAA records that this server publishes for itself.
     pub(super) hosts: &'f Publication,
     pub(super) mx: MxChange<'f>,
     pub(super) now: Timestamp,
@@ -96,7 +96,7 @@ impl<D: Dns> Forecast<'_, D> {
         trace
     }
 
-    /// The first of these domains whose SPF has a new error in `after`.
+    /// The first of these domains whose SPF evaluation has an error in the simulated DNS `after` that it does not have now.
     pub(super) async fn find_harm(&self, after: &Self, domains: &[String]) -> Option<String> {
         for group in domains.chunks(DOMAINS_AT_ONCE) {
             let mut checks = Vec::new();
@@ -112,7 +112,8 @@ impl<D: Dns> Forecast<'_, D> {
     }
 
     async fn is_harmed(&self, after: &Self, domain: &str) -> bool {
-        // An error for unlisted senders that the new MX records alone cause costs no mail, and must not stop the move.
+        // Compare with the old SPF record under the new MX records. An error for unlisted senders that the new MX records alone cause
+        // costs no mail, and must not stop the move.
         let with_old_record = Forecast {
             record: self.record,
             ..*after
@@ -127,7 +128,8 @@ impl<D: Dns> Forecast<'_, D> {
                 return true;
             }
 
-            // Unlisted senders get an error in any case, but the senders of the terms before that error may pass now.
+            // Even if unlisted senders already get an SPF error, the senders of the terms before that error may pass today. Check that
+            // the change gives none of them an error.
             for sender in self.trace(domain, stranger).await.senders {
                 if sender.is_ipv4() == stranger.is_ipv4()
                     && self.result(domain, sender).await == AuthResult::Pass
@@ -152,7 +154,7 @@ struct Trace {
     senders: Vec<IpAddr>,
 }
 
-/// Notes the lookups of one evaluation.
+/// Records the DNS lookups of one SPF evaluation.
 struct Tracer<'t, D> {
     forecast: &'t Forecast<'t, D>,
     trace: Mutex<Trace>,

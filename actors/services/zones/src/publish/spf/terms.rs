@@ -18,7 +18,7 @@ pub(super) enum Naming {
     ByAddress,
 }
 
-/// The terms of a record of this server, without the version and `-all`.
+/// The terms of the SPF record that this server suggests, without the version and `-all`.
 pub(super) fn senders(record: &str) -> Vec<&str> {
     record.split(' ').skip(1).filter(|term| *term != "-all").collect()
 }
@@ -87,7 +87,7 @@ pub(super) fn addresses(record: &str) -> Vec<IpAddr> {
         .collect()
 }
 
-/// Whether `new` is `old` with further terms of the kinds that a merge adds.
+/// Whether the SPF record `new` equals `old` except for further terms of the kinds that a merge adds.
 pub(super) fn only_adds_senders(old: &str, new: &str, senders: &[&str]) -> bool {
     let mut old_terms = old.split_whitespace().peekable();
     let mut has_more = false;
