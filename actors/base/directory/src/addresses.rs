@@ -36,7 +36,8 @@ pub fn domain_of_account(address: &EmailAddress) -> Result<&DomainName, Problem>
 /// Checks that an address is free for a new account, alias or list. Does blocking I/O.
 ///
 /// # Errors
-/// Fails if the address is taken or reserved for masks, or the store cannot be read. The error says what has the address.
+/// Fails if the address is taken or reserved for masked (disposable) addresses, or the store cannot be read. The error says
+/// whether an account, an alias or a list has the address.
 pub fn check_unused(view: &View, address: &EmailAddress) -> Result<(), Problem> {
     if message::mask::has_form(address) {
         return Err(Problem::failed(format!(
@@ -109,8 +110,8 @@ pub(crate) fn as_arguments(addresses: &[EmailAddress]) -> String {
     words.join(" ")
 }
 
-/// Returns a note for each target that does not exist, which is probably a typing error. Only targets in the alias's own domain are
-/// checked, because the caller may have no right to see other domains.
+/// Returns a warning for each alias target that does not exist, which is probably a typing error. Only targets in the alias's own
+/// domain are checked, because the caller may have no right to see other domains.
 pub(crate) async fn note_unknown_targets(
     context: &AdminContext,
     alias: &EmailAddress,

@@ -1,5 +1,5 @@
-//! The operations that change the targets of an alias, set an alias domain, and set which recipients of a split domain are on the
-//! other server.
+//! The operations that change the targets of an alias, make one domain an alias of another, and list the recipients that exist on
+//! the other server of a split domain (a domain whose accounts are spread over two servers).
 
 pub(crate) mod lifecycle;
 
@@ -37,7 +37,7 @@ pub(crate) struct Destination {
 }
 
 impl Destination {
-    /// Validates the options. Returns the targets, and a description of the change.
+    /// Validates the options that say where an alias's mail goes. Returns the target addresses, and a description of the change.
     pub(crate) async fn validate(
         self,
         context: &AdminContext,
@@ -57,7 +57,7 @@ impl Destination {
         Ok((targets, what))
     }
 
-    /// Formats the targets as arguments of `alias add` or `alias set`. No targets give `--discard`.
+    /// Formats the targets as arguments of `alias add` or `alias set`. An empty list of targets is formatted as `--discard`.
     pub(crate) fn arguments(targets: &[EmailAddress]) -> String {
         if targets.is_empty() {
             "--discard".to_owned()
@@ -96,7 +96,8 @@ async fn find_alias(
     }
 }
 
-/// Reads an alias, and returns a command that leaves it unchanged. The caller then puts the new targets into the command's `after`.
+/// Reads an alias, and returns a `SetAlias` command whose old and new targets are still equal. The caller then puts the new targets
+/// into the command's field `after`.
 async fn begin_edit(context: &AdminContext, address: &EmailAddress) -> Result<SetAlias, Problem> {
     require_format_level(context).await?;
     let (tenant, address, targets) = find_alias(context, address).await?;
@@ -341,8 +342,8 @@ impl Operation for DomainRecipients {
     }
 }
 
-/// Parses a list of recipients, and returns those in `domain` by lookup key. Other addresses are skipped, so that one list can
-/// serve several domains.
+/// Parses a list of recipients, and returns those in `domain`, keyed by normalised address. Other addresses are skipped, so that
+/// one list can serve several domains.
 fn parse_recipients(domain: &DomainName, text: &str) -> Result<BTreeMap<String, EmailAddress>, Problem> {
     let mut found = BTreeMap::new();
     for (index, line) in config::text::replace_bare_cr(text).lines().enumerate() {
@@ -374,8 +375,9 @@ fn parse_recipients(domain: &DomainName, text: &str) -> Result<BTreeMap<String, 
     Ok(found)
 }
 
-/// Builds the commands that make `wanted` the domain's recipients on the other server. Each such recipient is stored as an alias of
-/// itself. An address that already exists here as anything else stays unchanged. Additions come before removals.
+/// Builds the commands that store `wanted` as the list of a split domain's recipients that exist on the domain's other server. Each
+/// such recipient is stored as an alias that points to itself. An address that already exists here as anything else stays
+/// unchanged. Additions come before removals.
 async fn changes_of_recipients(
     context: &AdminContext,
     tenant: TenantId,

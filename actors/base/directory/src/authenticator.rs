@@ -54,7 +54,8 @@ pub use self::{
     verified::VerifiedPasswords,
 };
 
-/// One in this many hashing permits is reserved for IP addresses from which the account has logged in before.
+/// The limit on concurrent password checks is divided by this number to get the share that is reserved for IP addresses from which
+/// the account has logged in before.
 const RESERVED_PERMITS_DIVISOR: u32 = 4;
 
 /// Messages to the authenticator.
@@ -73,7 +74,7 @@ pub enum Msg {
     FindVerifier {
         /// Who is logging in, from where, and to which protocol.
         attempt: LoginAttempt,
-        /// Receives the verifier, or the refusal.
+        /// Receives the SCRAM verifier, or the reason why the login is refused.
         reply: Reply<VerifierResult>,
     },
     /// From the actor's own task: the throttling delay of a login attempt is over.
@@ -134,9 +135,10 @@ pub enum PasswordResult {
 
 /// The result of looking for a SCRAM verifier.
 pub enum VerifierResult {
-    /// The exchange may begin, with the account's verifier or with a decoy.
+    /// The SCRAM exchange may begin. A login that must fail gets a fake verifier, so that clients cannot find out which accounts
+    /// exist.
     Found {
-        /// The account that is logging in. `None` if the verifier is a decoy that no password matches.
+        /// The account that is logging in. `None` if the verifier is a fake that no password matches.
         account: Option<AccountId>,
         /// The salt, iteration count and keys for the SCRAM exchange.
         verifier: ScramVerifier,
@@ -145,7 +147,8 @@ pub enum VerifierResult {
     },
     /// There were too many failed logins from the client's IP address.
     Throttled,
-    /// A temporary failure: too many logins are in progress, the account is not loaded yet, or the store has no key for decoys.
+    /// A temporary failure: too many logins are in progress, the account is not loaded yet, or the store has no key from which fake
+    /// verifiers for unknown accounts are derived.
     Busy,
 }
 
@@ -173,7 +176,7 @@ pub struct State {
     decoy: Arc<PasswordHash>,
     /// Limits the hashes that are computed at the same time.
     workers: Arc<Semaphore>,
-    /// Limits the passwords that are being hashed or are waiting to be hashed.
+    /// Limits how many passwords are being hashed or are waiting to be hashed.
     hashing: LoginPermits,
     /// Limits the SCRAM exchanges in progress.
     exchanges: LoginPermits,
@@ -250,8 +253,8 @@ impl State {
     /// Applies the throttle: an attempt proceeds, is delayed or is refused, depending on earlier failures of its IP address and its
     /// account.
     fn admit(&mut self, ctx: &Context<Msg>, attempt: LoginAttempt, request: LoginRequest) {
-        // Remove finished tasks now. `inspect` would count them as waiting, and a cached password starts no task that would remove
-        // them.
+        // Remove finished tasks from the task set now, or the actor's status (`inspect`) would count them as waiting logins.
+        // Starting a task also removes the finished ones, but a login with a cached password starts no task.
         while self.tasks.try_join_next().is_some() {}
 
         let admission = self
@@ -284,7 +287,7 @@ impl State {
             // A failed lookup can be ignored: the name then stays unknown to the snapshot, and the client gets a temporary error.
             let name = admitted.attempt.name.clone();
             drop(directory.look_up_login(name.key()).await);
-            // The cast cannot fail, because this task is aborted when the actor stops.
+            // Sending the message (`cast`) fails only if the actor has stopped, and then this task is aborted anyway.
             let _ = me.cast(Msg::Admitted(admitted));
         });
     }
@@ -311,8 +314,8 @@ impl State {
         };
 
         let snapshot = self.directory.snapshot();
-        // While the tenant was loading, SCRAM may have been offered before an account was read that cannot use SCRAM. Answer with a
-        // temporary error then.
+        // SCRAM is offered only if every account can use it. While a tenant is loading, the client may have been offered SCRAM
+        // before an account that cannot use SCRAM was loaded. Such a client gets a temporary error.
         let name = attempt.name.key();
         let is_offered_early = !snapshot.allows_scram() && snapshot.require_tenant_of(name).is_err();
         if is_offered_early || !snapshot.knows_login(name) || self.directory.is_cut_off_from(name) {
@@ -323,7 +326,7 @@ impl State {
             return VerifierResult::Busy;
         };
 
-        // The decoy is computed for existing accounts too, so that the timing does not reveal whether an account exists.
+        // Compute the fake SCRAM verifier even if the account exists, so that the timing does not reveal whether an account exists.
         let decoy = decoys.verifier(attempt.name.key());
         let address = attempt.name.address();
         let account = address.and_then(|address| snapshot.login(address));
@@ -344,7 +347,8 @@ impl State {
             }
             Some((account, verifier)) => (Some(account), verifier),
             None => {
-                // A suspended account must keep its salt, or clients could detect the suspension.
+                // A suspended account still answers with its real SCRAM salt, because a changed salt would reveal the suspension to
+                // clients.
                 let suspended = address.and_then(|address| snapshot.suspended_login(address));
                 match suspended.and_then(|credentials| credentials.scram.clone()) {
                     Some(verifier) => (None, verifier.barred(&decoy)),
@@ -359,8 +363,8 @@ impl State {
         }
     }
 
-    /// Checks the password of an admitted attempt. App passwords and cached passwords are accepted at once. Any other password
-    /// needs a hash or an LDAP bind, which runs in a task and comes back as [`Msg::Hashed`].
+    /// Checks the password of a login attempt that has passed the throttle. App passwords and cached passwords are accepted at
+    /// once. Any other password needs a hash or an LDAP bind, which runs in a task and comes back as [`Msg::Hashed`].
     fn verify(
         &mut self,
         ctx: &Context<Msg>,
@@ -375,7 +379,8 @@ impl State {
             return reply.send(PasswordResult::Busy);
         }
 
-        // `stored` is `None` if the main password cannot work for this login. The decoy is hashed then.
+        // `stored` is `None` if the account's main password cannot work for this login. The password is then compared with a dummy
+        // hash, which takes as long as a real check.
         let account = attempt.name.address().and_then(|address| snapshot.login(address));
         let stored = account
             .as_ref()
@@ -422,7 +427,7 @@ impl State {
         self.tasks.spawn("password check", async move {
             let outcome = check.await;
             drop(permit);
-            // The cast cannot fail, because this task is aborted when the actor stops.
+            // Sending the message (`cast`) fails only if the actor has stopped, and then this task is aborted anyway.
             let _ = me.cast(Msg::Hashed(HashedAttempt {
                 attempt,
                 password,
@@ -461,8 +466,9 @@ impl State {
         }
     }
 
-    /// Decides whether a password may be sent to the LDAP server. If the limit allows several failed binds, the last is reserved
-    /// for IP addresses from which the account has logged in before.
+    /// Decides whether a password may be sent to the LDAP server, which locks accounts after too many failed binds. If
+    /// `max_failed_binds` allows several failures, the last attempt is reserved for IP addresses from which the account has logged
+    /// in before.
     fn admit_bind(
         &mut self,
         stored: &StoredPassword,
@@ -510,7 +516,8 @@ impl State {
         })
     }
 
-    /// Whether the password is in the cache of recently verified passwords. If so, the connection keeps the entry alive.
+    /// Whether the password is in the cache of recently verified passwords. If so, the cache entry is kept for as long as the
+    /// connection is open.
     fn is_cached(&self, stored: &StoredPassword, attempt: &LoginAttempt, password: &Secret) -> bool {
         let prepared = saslprep::for_hash(password.clone());
         let mut cache = self.cache.lock();
@@ -565,7 +572,8 @@ impl State {
             .succeed(self.clock.tick(), attempt.peer, &attempt.name);
     }
 
-    /// Counts a failed login, and calls `answer` after a delay. The delay occupies no worker and no permit.
+    /// Counts a failed login, and calls `answer` after a delay. The waiting login does not count towards the limits on concurrent
+    /// logins.
     fn record_failure(
         &mut self,
         ctx: &Context<Msg>,

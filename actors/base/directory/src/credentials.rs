@@ -51,8 +51,8 @@ pub enum Purpose {
     /// An action that was set up to happen later, such as scheduled mail or a public link. A logout or a new password does not
     /// cancel the action.
     Deferred,
-    /// A link or address that gives access to this account, such as an invitation. The rules of [`Self::Deferred`] apply, and the
-    /// creator must also outrank the account's current role.
+    /// A link or address that gives access to this account, such as an invitation. The rules of [`Self::Deferred`] apply. In
+    /// addition, the link's creator must still have the right to set this account's password.
     Takeover(AccountId),
 }
 
@@ -66,7 +66,7 @@ pub enum Ended {
     AccountDeleted,
     /// The account or its tenant is suspended. The credential may become valid again when the suspension ends.
     AccountSuspended,
-    /// `account secure` has run since the credential was presented.
+    /// The account was secured after a break-in (`account secure`) since the client logged in with the credential.
     AccountSecured,
     /// The account's password was changed or removed.
     PasswordChanged,
@@ -103,7 +103,8 @@ impl fmt::Display for Ended {
 }
 
 impl DirectorySnapshot {
-    /// Builds a reference to a credential that an account presents now. The reference records the account's current access epoch.
+    /// Builds a reference to a credential with which an account logs in now. The reference records the account's access epoch, a
+    /// number that `account secure` changes to invalidate all earlier credentials.
     #[must_use]
     pub fn credential_of(&self, account: AccountId, source: CredentialSource) -> CredentialRef {
         CredentialRef {
@@ -113,8 +114,8 @@ impl DirectorySnapshot {
         }
     }
 
-    /// The credential that a password would match if it is right: an app password, or else the main password. `given` is `Some` if
-    /// the password has the form of an app password. This function does not verify the main password.
+    /// Finds which credential a login password claims to be: an app password, or else the main password. `given` is `Some` if the
+    /// password has the form of an app password. This function does not verify the main password.
     #[must_use]
     pub fn password_credential(
         &self,
@@ -138,7 +139,8 @@ impl DirectorySnapshot {
         let source = match (record.is_session(), account, &record.maker) {
             (false, ..) => CredentialSource::Token(id.to_owned()),
             (true, Some(_), _) => CredentialSource::Session(id.to_owned()),
-            // A session without an account belongs to a user of the OpenID provider, or to the person who ran `angarium web`.
+            // A session without an account belongs to a user of the OpenID provider (this case), or to the person who ran `angarium
+            // web` (the next case).
             (true, None, Maker::Credential(user)) => CredentialSource::Token(user.clone()),
             (true, None, _) => CredentialSource::Local,
         };
@@ -217,7 +219,8 @@ impl DirectorySnapshot {
         if self.tenant(account).is_none() {
             return Err(Ended::AccountDeleted);
         }
-        // Check the epoch before the suspension. A suspension may end, and `account secure` also suspends the account for a moment.
+        // Check first whether `account secure` has invalidated the credential by changing the account's epoch. That reason is
+        // final, whereas a suspension may end, and `account secure` also suspends the account for a moment.
         if epoch != self.epoch_number(account) {
             return Err(Ended::AccountSecured);
         }
@@ -227,8 +230,9 @@ impl DirectorySnapshot {
         Ok(())
     }
 
-    /// Checks the password, token, session or certificate itself. If `protocol` is given, a login to that protocol would have to
-    /// succeed now. Otherwise only app passwords and tokens must still be valid.
+    /// Checks that the password, token, session or certificate is still valid, apart from the state of its account. With a
+    /// `protocol`, the credential must still be able to log in to that protocol. Without one, only app passwords and tokens are
+    /// checked.
     fn check_source(
         &self,
         credential: &CredentialRef,

@@ -261,8 +261,8 @@ impl Operation for AccountUndelete {
             let notes = [handover.notes, lost].concat();
             commands.extend(handover.commands);
 
-            // The undelete command comes last, because it removes the record of the former lists. If the process is killed between
-            // batches, a retry still finds that record.
+            // The undelete command comes last, because it removes the record of the mailing lists that the account was on. If the
+            // process is killed between batches, a retry still finds that record.
             commands.push(Command::UndeleteAccount(UndeleteAccount {
                 tenant,
                 account: id,

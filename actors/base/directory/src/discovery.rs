@@ -16,7 +16,8 @@ pub fn mta_sts_policy(config: &Config) -> String {
     mta_sts_policy_with(config, Enforcement::default())
 }
 
-/// Reads what `domain enforce` has set for a domain. A record left by an earlier domain of the same name is ignored.
+/// Reads whether the command `domain enforce` has made a domain's MTA-STS and DMARC policies strict. A record left by an earlier
+/// domain of the same name is ignored.
 pub async fn enforcement(node: &Node, tenant: TenantId, domain: &Domain) -> Result<Enforcement, Problem> {
     let saved = node
         .read_saved(ENFORCEMENTS, tenant, domain.name.as_str())
@@ -68,8 +69,8 @@ pub fn web_host(config: &Config) -> Option<(&str, u16)> {
     Some((config.server.hostname.as_str(), public.port()))
 }
 
-/// Looks up where a DNS name points. Returns `[host]` if the name has only addresses of `host`, which is as good as a CNAME record.
-/// Otherwise returns the name's IP addresses, if any. `host` ends with a dot, as in a zone file.
+/// Looks up where a DNS name points. Returns just `host` if all IP addresses of the name are also addresses of `host`, which is as
+/// good as a CNAME record. Otherwise returns the name's IP addresses, if any. `host` ends with a dot, as in a zone file.
 ///
 /// # Errors
 /// Fails if DNS does not answer.

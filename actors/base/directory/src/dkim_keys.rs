@@ -182,8 +182,8 @@ impl Operation for DomainKeyImport {
             )));
         }
 
-        // The first key of each algorithm signs. To put the imported key first, retire all existing keys, and add them again after
-        // it.
+        // Mail is signed with the first key of each algorithm in the domain's list. To put the imported key first, remove (retire)
+        // all existing keys, and add them again after the imported key.
         let retire = |key: &DkimKey| {
             Command::RetireDkimKey(RetireDkimKey {
                 tenant,
@@ -318,8 +318,8 @@ impl Operation for DomainKeyRetire {
     }
 }
 
-/// Checks that all name servers have the record of each key that would begin to sign. Otherwise the signatures of that key would
-/// fail.
+/// Before DKIM keys are retired, checks that all name servers publish each key that would sign in their place. Otherwise the
+/// signatures of that key would fail.
 async fn require_published_successors(
     config: &Config,
     before: &DomainKeys,

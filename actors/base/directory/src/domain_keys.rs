@@ -15,7 +15,8 @@ pub struct DomainKeys {
     pub(crate) keys: Vec<(DomainName, SigningKey)>,
 }
 
-/// The cache of a domain's DKIM keys, which are read from the store at their first use. Any change of the domain replaces the cell.
+/// The cache of a domain's DKIM keys, which are read from the store at their first use. Any change of the domain replaces this
+/// cache with an empty one.
 pub(crate) type KeyCell = Arc<OnceCell<Arc<DomainKeys>>>;
 
 impl DomainKeys {

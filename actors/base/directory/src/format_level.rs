@@ -1,30 +1,35 @@
-//! The format levels that features need, and the checks that all nodes of a cluster support a level.
+//! A format level is a version number for the records and commands that a node understands. This file has the levels that features
+//! need, and the checks that all nodes of a cluster support a level.
 
 use operation_schema::Problem;
 use runtime::admin::AdminContext;
 
-/// The [format level](runtime::node::Node::has_format_level) that all nodes need for profiles, imported password hashes, edited
-/// aliases, rules for many accounts, and deletions that can be undone.
+/// The data format version ([format level](runtime::node::Node::has_format_level)) that all nodes must support for profiles,
+/// imported password hashes, edited aliases, rules for many accounts, and deletions that can be undone.
 pub const FORMAT_LEVEL: u32 = 5;
 
-/// The [format level](runtime::node::Node::has_format_level) that all nodes need for mirrors and imported DKIM keys.
+/// The data format version ([format level](runtime::node::Node::has_format_level)) that all nodes must support for the features
+/// that migrate from another server: mirroring its mailboxes, and importing DKIM keys.
 pub const ADOPTION_FORMAT_LEVEL: u32 = 6;
 
-/// The [format level](runtime::node::Node::has_format_level) that all nodes need for preferences, search rules and passkeys.
+/// The data format version ([format level](runtime::node::Node::has_format_level)) that all nodes must support for preferences,
+/// search rules and passkeys.
 pub const APP_FORMAT_LEVEL: u32 = 7;
 
-/// The format level that all nodes need for connected accounts, masked addresses, recovery addresses and the rules of a tenant.
+/// The data format version that all nodes must support for connected accounts (mailboxes at other providers), masked addresses,
+/// recovery addresses and the rules of a tenant.
 pub const SELF_SERVICE_FORMAT_LEVEL: u32 = 8;
 
-/// The format level that all nodes need for access epochs of accounts, remembered devices, and records of who created a link.
+/// The data format version that all nodes must support for access epochs (with which `account secure` invalidates credentials),
+/// remembered devices, and records of who created a link.
 pub const CREDENTIAL_FORMAT_LEVEL: u32 = 10;
 
-/// The format level that all nodes need before a tenant can turn off masked addresses or connected accounts.
+/// The data format version that all nodes must support before a tenant can turn off masked addresses or connected accounts.
 pub const SELF_SERVICE_RULE_FORMAT_LEVEL: u32 = 10;
 
 const NOT_UPGRADED: &str = "this works when all nodes of the cluster are upgraded";
 
-/// Whether all nodes of the cluster support [`FORMAT_LEVEL`].
+/// Whether all nodes of the cluster support the data format version [`FORMAT_LEVEL`].
 ///
 /// # Errors
 /// Fails if the store cannot be read.

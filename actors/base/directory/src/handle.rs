@@ -44,8 +44,8 @@ pub struct Directory {
     pub login_observer: ObserverSlot,
     /// This node and its directory actor. Set only if the node is a member of a cluster.
     pub(crate) member: Arc<OnceLock<NodeAndActor>>,
-    /// This node and its directory actor, also without a cluster, while the actor runs. The reference is weak so that the directory
-    /// does not keep the store open.
+    /// This node and the address of its directory actor. Set while the actor runs, whether or not the node is in a cluster. The
+    /// reference is weak so that the directory does not keep the store open.
     pub(crate) writer: Arc<Mutex<Weak<NodeAndActor>>>,
     pub(crate) loader: Arc<Loader>,
     pub(crate) open_credentials: Arc<OpenCredentials>,
@@ -76,8 +76,8 @@ impl Directory {
         }
     }
 
-    /// Returns the current snapshot. In a cluster, first [catches up](Self::catch_up) if `has_record` finds a record missing,
-    /// because another node may have created that record a moment ago.
+    /// Returns the current snapshot. In a cluster, first [catches up](Self::catch_up) with the leader if `has_record` returns false
+    /// for the snapshot, because another node may have created that record a moment ago.
     ///
     /// # Errors
     /// Fails if the node must catch up, but has no contact with a leader or is far behind.
@@ -97,8 +97,8 @@ impl Directory {
         let (node, keeper) = &*writer;
         let answer = publish(node, Some(keeper), command).await;
 
-        // After a rejection, catch up, so that the caller sees the conflicting change. If catching up fails, the caller sees the
-        // earlier state.
+        // After the store has rejected the command, wait for the snapshot to catch up, so that the caller sees the conflicting
+        // change. If catching up fails, the caller sees the earlier state.
         if matches!(answer, Err(ProposeError::Rejected(_))) {
             drop(publishing::catch_up(node, keeper).await);
         }
@@ -127,7 +127,8 @@ impl Directory {
         node: &Node,
         edit: impl FnOnce(&mut Backlog, &Store, &mut DirectorySnapshot) -> Result<T, E> + Send + 'static,
     ) -> Result<Result<T, E>, ActorError> {
-        // The guard moves into the closure, because the pool thread keeps running even if the caller stops waiting.
+        // The lock guard moves into the closure, so that the lock is held until the pool thread has finished, even if the caller
+        // stops waiting.
         let mut backlog = Arc::clone(&self.loader.backlog).lock_owned().await;
         let directory = self.clone();
         let edited = node.read(move |store| {

@@ -38,12 +38,12 @@ const RETENTION: Duration = Duration::from_hours(90 * 24);
 /// The most login entries in a history. Uses by administrators and tokens have a separate limit of the same size, so that neither
 /// kind displaces the other.
 const MAX_ENTRIES: usize = 100;
-/// Identical uses within this many seconds are recorded only once. Some clients log in with every request, and tokens make many
-/// requests at a time.
+/// Identical logins or other accesses to an account within this many seconds are recorded only once. Some clients log in with every
+/// request, and tokens make many requests at a time.
 const PERIOD_SECONDS: u64 = 3600;
 /// The most logins that are remembered in memory as already recorded. At this limit all are forgotten, and are recorded again.
 const MAX_REMEMBERED_LOGINS: usize = 100_000;
-/// The most attempts to write a history. An attempt fails only if a different use was recorded meanwhile.
+/// The most attempts to write an account's access history. An attempt fails only if another access was recorded concurrently.
 const MAX_WRITE_ATTEMPTS: usize = MAX_ENTRIES;
 
 /// Writes logins to the access history. Clones share the memory of which logins are already recorded.
@@ -51,7 +51,8 @@ const MAX_WRITE_ATTEMPTS: usize = MAX_ENTRIES;
 pub struct LoginRecorder {
     node: Node,
     hasher: RandomState,
-    /// The number of the current period, and the hashes of the logins that were recorded in that period.
+    /// The number of the current hour (see [`PERIOD_SECONDS`]), and the hashes of the logins that were already recorded in that
+    /// hour.
     recorded: Arc<Mutex<(u64, HashSet<u64>)>>,
 }
 
@@ -87,7 +88,7 @@ impl LoginRecorder {
         }));
     }
 
-    /// Remembers a use, and returns whether no identical use was seen in the current period.
+    /// Remembers a login, and returns whether it is the first of its kind in the current hour (see [`PERIOD_SECONDS`]).
     fn is_new_in_period(&self, used: impl Hash, now: Timestamp) -> bool {
         let period = now.as_secs() / PERIOD_SECONDS;
         let mut recorded = self.recorded.lock();
@@ -98,8 +99,8 @@ impl LoginRecorder {
     }
 }
 
-/// Records in an account's history what the caller is about to do with the account. Nothing is recorded for the owner in person.
-/// The account's own tokens are recorded, because an administrator may have created them.
+/// Records in an account's history what the caller is about to do with the account. Nothing is recorded if the caller is the
+/// account's owner, acting without a token. The account's own tokens are recorded, because an administrator may have created them.
 ///
 /// # Errors
 /// Fails if the history cannot be written. The caller must not use the account then.
@@ -140,8 +141,8 @@ async fn save(node: &Node, tenant: TenantId, account: AccountId, new: AccountAcc
     let name = account.to_string();
     for _ in 0..MAX_WRITE_ATTEMPTS {
         let old = node.read_saved(ACCESS_HISTORIES, tenant, &name).await?;
-        // Compare in both directions. An entry far in the future was dated by a clock that was ahead, and must not suppress later
-        // uses.
+        // An entry counts as recent only if it is close to now, whether in the past or in the future. An entry far in the future
+        // was dated by a clock that was ahead, and must not keep later accesses from being recorded.
         let is_recent = |entry: &AccountAccess| {
             let distance = new.last.since(entry.last).max(entry.last.since(new.last));
             is_same(entry, &new) && distance.as_secs() < PERIOD_SECONDS

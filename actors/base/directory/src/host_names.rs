@@ -25,7 +25,7 @@ use store::{
 
 use crate::dns::has_records;
 
-/// The format level that all nodes need before the history of host names is stored.
+/// The data format version that all nodes must support before the history of host names is stored.
 const FORMAT_LEVEL: u32 = 10;
 
 /// Builds the initial history of host names, for a store that has none yet. `None` while the cluster has a node that does not know
@@ -46,7 +46,7 @@ pub async fn first_history(
     // Do not trust the configuration alone: the restart that upgraded the program may also have changed the host name.
     let mut live = published_names(&server).await?;
     live.extend(certified_names(&server, config).await?);
-    // The first names of a new server replace no others, so they are live at once.
+    // A new server has no earlier host names to migrate from, so its configured names count as in use at once.
     if live.is_empty() {
         live.extend(config.hostnames().into_iter().cloned());
     }
@@ -69,8 +69,8 @@ async fn published_names(server: &AdminContext) -> Result<BTreeSet<DomainName>, 
     Ok(names.filter_map(|name| name.parse().ok()).collect())
 }
 
-/// Infers former host names from the issued ACME certificates: the names that the configuration gives no other reason for. Empty if
-/// a certificate was ever ordered for the current host name.
+/// Infers former host names of this server from its ACME certificates: returns the names that have a certificate but are not a name
+/// of a mail domain, of `web.url` or in `acme.names`. Empty if a certificate was ever ordered for the current host name.
 async fn certified_names(server: &AdminContext, config: &Config) -> Result<BTreeSet<DomainName>, Problem> {
     if !config.acme.enabled || config.tls.certificate.is_some() {
         return Ok(BTreeSet::new());
@@ -101,7 +101,8 @@ async fn certified_names(server: &AdminContext, config: &Config) -> Result<BTree
     Ok(names)
 }
 
-/// The new and the earlier host names of the server. Both lists are empty on a server whose names have never changed.
+/// The host names that the server is changing to (`new`) and changing from (`earlier`). Both lists are empty on a server whose
+/// names have never changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HostNames {
@@ -109,7 +110,8 @@ pub struct HostNames {
     pub new: Vec<DomainName>,
     /// Names that have left the configuration, and that senders or mail clients may still use.
     pub earlier: Vec<DomainName>,
-    /// Until this time, a sending server may have cached an MTA-STS policy that allows only the earlier names. RFC 8461 §3.2
+    /// Until this time, a sending server may have cached an MTA-STS policy that allows only the server's former host names. RFC
+    /// 8461 §3.2
     pub earlier_mx_until: Timestamp,
 }
 
@@ -150,8 +152,8 @@ impl HostNames {
         }
     }
 
-    /// Returns a copy of the configuration with the earlier names added to `web.mta_sts_mx`, so that MTA-STS policies and DNS
-    /// checks allow those names.
+    /// Returns a copy of the configuration with the server's former host names added to `web.mta_sts_mx`, so that MTA-STS policies
+    /// and DNS checks allow those names.
     #[must_use]
     pub fn allowing_earlier(&self, config: &Config) -> Config {
         let mut config = config.clone();
@@ -173,7 +175,8 @@ impl HostNames {
         self.new.iter().find(|name| name.as_str() == target)
     }
 
-    /// Whether senders may still need the MX records of the earlier names.
+    /// Whether the MX records for the server's former host names must stay, because senders may have cached an MTA-STS policy that
+    /// allows only those names.
     #[must_use]
     pub fn needs_earlier_mx(&self, now: Timestamp) -> bool {
         !self.new.is_empty() || now < self.earlier_mx_until

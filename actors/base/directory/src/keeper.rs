@@ -147,7 +147,7 @@ async fn apply_changes(args: &Args, changes: Vec<Change>) -> Result<(), ActorErr
     }
 }
 
-/// The loader task: makes loading steps whenever the directory is incomplete. Runs until it is aborted.
+/// The loader task: loads the next batch of records whenever the directory is incomplete. Runs until it is aborted.
 async fn run_loader(Args { node, directory }: Args) {
     loop {
         while directory.snapshot().is_complete() {

@@ -100,7 +100,8 @@ impl Listing {
             .map_err(Problem::usage)
     }
 
-    /// The tenants to list, starting with the tenant of the domain `from`, in which the previous page ended.
+    /// The tenants to list. The list starts with the tenant that owns the domain `from`, because the previous page ended in that
+    /// domain.
     fn tenants(
         &self,
         view: &View,

@@ -165,7 +165,8 @@ impl KnownList {
 
         let verdict = match (self.settings.policy, &author) {
             (PostingPolicy::Moderated, _) if !is_moderator => PostVerdict::Hold("the list is moderated"),
-            // An unauthenticated author gets the same reply whatever the address, so that a forger cannot learn who is a member.
+            // An unauthenticated author gets this refusal whether or not the From address is a member, so that a forger cannot
+            // learn who is a member.
             (PostingPolicy::Members, None) => PostVerdict::Refuse(
                 NOT_ALLOWED,
                 "Only members may post to this list, and neither SPF nor DKIM proves the address in From",
@@ -228,15 +229,17 @@ impl KnownList {
 }
 
 impl ListPost<'_> {
-    /// The address in From, if it is authenticated: by a login, by DMARC, or by SPF or DKIM for an identical return path.
+    /// The address in From, if it is authenticated: by a login, by DMARC, or because it equals a return path that SPF or DKIM has
+    /// confirmed.
     fn authenticated_author(&self, directory: &DirectorySnapshot) -> Option<EmailAddress> {
         let author = self.header.author()?;
-        // A Sieve redirect has no recorded check results. It keeps its proven return path although the script may have edited the
-        // header, so its return path does not prove the author.
+        // The return path can authenticate the author only if the message has recorded check results. A message that a Sieve script
+        // has redirected has none: its return path still counts as verified, but the script may have edited From.
         let is_sender = !self.screening.fields.is_empty()
             && matches!(self.sender, ReversePath::Address(return_path) if return_path.lookup_key() == author.lookup_key());
         let is_proven = match self.login {
-            // Submission has already checked that the mask belongs to the account.
+            // The author is a masked (disposable) address. Submission has already checked that this address belongs to the
+            // logged-in account.
             Some(_) if directory.tenant_of_mask(&author).is_some() => true,
             Some(account) => directory.may_send_as(account, &author),
             None => self.screening.is_author_proven || (self.screening.is_sender_proven && is_sender),
@@ -336,8 +339,8 @@ pub(crate) fn plan_leaving(
     Ok((former, plan_replacing(view, tenant, address, None)?))
 }
 
-/// Builds the commands that restore the memberships which [`plan_leaving`] removed, and a note for each list that no longer exists.
-/// Does blocking I/O.
+/// Builds the commands that restore the memberships which [`plan_leaving`] removed, and a warning for each list that no longer
+/// exists. Does blocking I/O.
 pub(crate) fn plan_rejoining(
     view: &View,
     tenant: TenantId,

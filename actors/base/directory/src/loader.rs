@@ -1,8 +1,8 @@
 //! Loads the directory in steps, at startup and after changes were missed.
 //!
-//! Loading steps, lookups and changes take turns under one lock, and each reads a fresh view of the store. So none of them
-//! overwrites a record with an older version, and a new password waits for one step at most. Records that were read from a view
-//! that has failed are discarded.
+//! Loading steps, on-demand lookups and changes run one at a time under one lock, and each reads a fresh view of the store. So none
+//! of them overwrites a record with an older version, and a new password waits for one step at most. If the database fails during a
+//! read, the records of that read are discarded.
 
 use std::{
     collections::{HashMap, HashSet, VecDeque},
@@ -24,23 +24,24 @@ use crate::{DirectorySnapshot, snapshot::pages::TenantCursor};
 
 const RECORDS_PER_STEP: usize = if cfg!(test) { 3 } else { 4096 };
 
-/// The overhead of starting on a tenant within a step, expressed as a number of records that take as long to read.
+/// The fixed cost of switching to a tenant during a loading step, counted as this many records against the step's budget.
 const TENANT_COST_IN_RECORDS: usize = 64;
 
-/// The first steps are published together, so that a small directory is never seen incomplete. At startup, this first phase lasts
-/// at least this many steps and at least [`FIRST_STEPS_TIME`], unless the directory is complete sooner.
+/// The least number of loading steps (batches of records) before the snapshot is first published, so that a small directory is
+/// never seen incomplete. At startup, loading also goes on for at least [`FIRST_STEPS_TIME`]. Loading ends sooner if the directory
+/// is complete.
 const FIRST_STEPS: usize = 2;
 const FIRST_STEPS_TIME: Duration = Duration::from_secs(3);
 
 /// The delay before loading a tenant is retried after its database has failed.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// After this many consecutive failures to load a tenant, work for all tenants stops waiting for that tenant. The loader keeps
-/// retrying.
+/// After this many consecutive failures to load a tenant, operations that need all tenants no longer wait for that tenant. The
+/// loader keeps retrying.
 const MAX_FAILURES: u32 = 15;
 
-/// The most lookups that may wait for the lock at once, and so run between two loading steps. Without a limit, a flood of addresses
-/// would keep the directory from loading.
+/// The most on-demand lookups of records that may wait for the loader's lock at once, and so run between two loading steps. Without
+/// a limit, a flood of addresses would keep the directory from loading.
 const MAX_LOOKUPS: usize = 128;
 
 /// The lock and the signals that are shared by all tasks that replace the snapshot.
@@ -48,7 +49,8 @@ pub(crate) struct Loader {
     pub(crate) backlog: Arc<Mutex<Backlog>>,
     pub(crate) lookups: Semaphore,
     pub(crate) has_work: Notify,
-    /// A copy of the result of [`Backlog::stuck`], for callers that must not wait for the lock on the backlog.
+    /// The tenants that keep failing to load: a copy of [`Backlog::stuck`], for callers that must not wait for the lock on the
+    /// backlog.
     pub(crate) stuck: parking_lot::Mutex<HashSet<TenantId>>,
 }
 
@@ -90,7 +92,7 @@ impl Backlog {
         })
     }
 
-    /// Begins to load all tenants from the start, and makes the first steps. Does blocking I/O.
+    /// Begins to load all tenants from the start, and loads the first batches of records. Does blocking I/O.
     pub(crate) fn restart(
         &mut self,
         store: &Store,
@@ -98,8 +100,8 @@ impl Backlog {
         config: &Config,
     ) -> Result<(), StoreError> {
         let started = Instant::now();
-        // Only at startup is it worth loading for longer. A running node already has records to serve from, and changes are waiting
-        // for the lock.
+        // Spend extra time on loading before the snapshot is published only at startup. A running node already has records to serve
+        // from, and changes are waiting for the loader's lock.
         let time = if snapshot.tenants().is_empty() {
             FIRST_STEPS_TIME
         } else {
@@ -123,7 +125,7 @@ impl Backlog {
     pub(crate) fn step(&mut self, store: &Store, snapshot: &mut DirectorySnapshot) -> bool {
         self.failed_at.retain(|_, at| at.elapsed() < RETRY_PAUSE);
 
-        // Work on copies, so that a failed view leaves the cursors and the snapshot as they were.
+        // Work on copies, so that the cursors and the snapshot stay unchanged if the database fails during this step.
         let view = store.snapshot();
         let mut cursors = self.cursors.clone();
         let mut next = snapshot.clone();
@@ -171,8 +173,8 @@ impl Backlog {
         }
     }
 
-    /// The tenants whose reads keep failing although their shards are up, as when a database has lost the commits of a tenant's
-    /// move.
+    /// The tenants that keep failing to load although their databases (shards) are up. This happens, for example, when a tenant was
+    /// moved between shards and a database has lost the commits of that move.
     pub(crate) fn stuck(&self) -> HashSet<TenantId> {
         let stuck = self
             .failures

@@ -120,8 +120,8 @@ fn check_new_name(
         )));
     }
 
-    // Check the domain before checking whether the name is taken. That answer would reveal which accounts exist in somebody else's
-    // domain.
+    // Refuse a name in somebody else's domain before checking whether the name is taken. Otherwise the error "taken" would reveal
+    // which accounts exist in that domain.
     let domain = name
         .rsplit_once('@')
         .and_then(|(_, domain)| DomainName::parse_utf8(domain).ok());

@@ -83,7 +83,7 @@ impl LoginState {
                 .invitation
                 .as_ref()
                 .map(|invitation| Time(invitation.expires)),
-            // A damaged record still counts as a second factor, as it does at a login.
+            // A damaged second-factor record still counts as having a second factor, as it does at a login.
             second_factor: view.get(&SECOND_FACTORS.named(tenant, &name))?.is_some(),
             passkeys: passkeys.keys.len(),
             last_login: last_login.filter(|_| !is_shell_reader(&viewer.caller)).map(Time),

@@ -1,5 +1,6 @@
-//! Masked addresses ("masks"): who owns a mask, and where its mail goes. Masks are kept only in the store, and are looked up only
-//! for an address that has [the form of a mask](message::mask).
+//! Masked addresses ("masks") are random disposable addresses that a user gives to web sites in place of the real address. This
+//! module finds who owns a mask, and where its mail goes. Masks are kept only in the store, and are looked up only for an address
+//! that has [the form of a mask](message::mask).
 //!
 //! [`DirectorySnapshot::answer_sender`](crate::DirectorySnapshot::answer_sender) makes the mask the sender of a reply. A
 //! [`Masking`](search::masking::Masking) keeps the real address out of outgoing mail, in the three places that create an account's
@@ -23,7 +24,7 @@ use store::{
     view::View,
 };
 
-/// The id of a mask: a hash of its address that ignores tag and case. Ids are stored, so this function must not change.
+/// The id of a masked address: a hash of its address that ignores tag and case. Ids are stored, so this function must not change.
 #[must_use]
 pub fn id(mask: &EmailAddress) -> String {
     digest(untagged(mask).lookup_key().as_bytes())
@@ -41,19 +42,19 @@ fn record_name(account: AccountId, id: &str) -> String {
     format!("{account}/{id}")
 }
 
-/// The account that created a mask, even if the mask is blocked or deleted. A reply to old mail must still come from the mask. Does
-/// blocking I/O.
+/// The account that created a masked address, even if the address is blocked or deleted, because a reply to old mail must still
+/// come from that address. Does blocking I/O.
 pub fn owner(view: &View, tenant: TenantId, mask: &EmailAddress) -> Result<Option<AccountId>, ReadError> {
     let found: Option<MaskOwner> = read::record(view, &MASK_OWNERS.named(tenant, &id(mask)))?;
     Ok(found.map(|owner| owner.0))
 }
 
-/// Reads one mask of an account by its [`id`]. Does blocking I/O.
+/// Reads one masked address of an account by its [`id`]. Does blocking I/O.
 pub fn find(view: &View, tenant: TenantId, account: AccountId, id: &str) -> Result<Option<Mask>, ReadError> {
     read::record(view, &MASKS.named(tenant, &record_name(account, id)))
 }
 
-/// The masks of an account, the newest first. Does blocking I/O.
+/// The masked addresses of an account, the newest first. Does blocking I/O.
 pub fn of_account(view: &View, tenant: TenantId, account: AccountId) -> Result<Vec<Mask>, Problem> {
     let prefix = record_name(account, "");
     let mut masks = Vec::new();
@@ -68,14 +69,15 @@ pub fn of_account(view: &View, tenant: TenantId, account: AccountId) -> Result<V
     Ok(masks)
 }
 
-/// Extracts the host name from a mask's site, which is a domain or a URL.
+/// Extracts the host name from a masked address's site, which is a domain or a URL.
 fn site_host(site: &str) -> Option<DomainName> {
     let rest = site.split_once("://").map_or(site, |(_, rest)| rest);
     let host = rest.split(['/', ':', '?', '#']).next()?;
     DomainName::parse_utf8(host).ok().filter(|_| host.contains('.'))
 }
 
-/// Whether a sender does not belong to the web site that a mask was made for. Always false for a mask without a site.
+/// Whether a sender does not belong to the web site that a masked address was made for. Always false for a masked address without a
+/// site.
 fn is_stranger(mask: &Mask, sender: &EmailAddress) -> bool {
     site_host(&mask.settings.site)
         .is_some_and(|site| !spam_signals::is_same_site(site.as_str(), &sender.domain().to_string()))

@@ -86,8 +86,8 @@ impl NewPassword {
 }
 
 impl GivenPassword {
-    /// Whether an account already has this password. Setting the password again would end the account's connections and log its
-    /// devices out.
+    /// Whether an account already has this password. Callers check this to avoid setting the same password again, which would end
+    /// the account's connections and log its devices out.
     ///
     /// # Errors
     /// Fails if the directory is not loaded, or the check of the hash panics.
@@ -106,7 +106,8 @@ impl GivenPassword {
                 let prepared = auth::saslprep::for_hash(password.clone());
                 let verifying = pin!(supervision::blocking(move || current.verify(&prepared)));
 
-                // Catch a panic. Otherwise a synchronisation would crash on the same hash after each restart of its actor.
+                // Catch a panic in the hash check. Otherwise the actor that synchronises accounts would crash on the same hash
+                // after each restart.
                 supervision::catching(verifying).await.map_err(|panic| {
                     supervision::report_panic("password check", panic);
                     Problem::failed("the current password cannot be checked")
@@ -131,7 +132,7 @@ impl GivenPassword {
     }
 
     /// Parses the password field of a Dovecot, OpenLDAP or `/etc/shadow` entry. The field may hold a hash, a password in clear
-    /// text, or a mark for "no password".
+    /// text, or a placeholder for "no password".
     ///
     /// # Errors
     /// Fails if this server cannot verify passwords against the hash.
@@ -162,8 +163,8 @@ impl GivenPassword {
         }
     }
 
-    /// Converts the password to its stored form, hashing it if needed. Also returns notes for the user, such as that SCRAM will not
-    /// work.
+    /// Converts the password to its stored form, hashing it if needed. Also returns warnings for the user, such as that SCRAM will
+    /// not work.
     ///
     /// # Errors
     /// Fails if the password is empty or too long.

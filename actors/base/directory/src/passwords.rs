@@ -1,4 +1,4 @@
-//! Operations on passwords, app passwords, and the identities that an account may send as.
+//! Operations on passwords, app passwords, and the additional addresses (identities) that an account may send as.
 
 use std::time::Duration;
 
@@ -98,7 +98,8 @@ impl From<AppPasswordProtocol> for Protocol {
     }
 }
 
-/// The protocols that enforce a restriction. ManageSieve and ActiveSync do not, so they refuse restricted passwords.
+/// The protocols that enforce the limits of a restricted app password, such as read-only access. ManageSieve and ActiveSync do not,
+/// so they refuse restricted passwords.
 const RESTRICTED_PROTOCOLS: [Protocol; 5] = [
     Protocol::Smtp,
     Protocol::Pop3,
@@ -206,8 +207,8 @@ impl Operation for AppPasswordAdd {
         let work = async move {
             let password = AppPassword::generate(rand::random());
             let created = work_context.clock.timestamp();
-            // The record of a restricted password lists no protocols. So the password grants nothing if its restriction is lost or
-            // ignored.
+            // A restricted app password is stored with an empty list of protocols; its real protocols are in the separate
+            // restriction record. So the password grants nothing if that record is lost or ignored.
             let fully_opened = match &restriction {
                 Some(_) => Some(Vec::new()),
                 None if protocols.is_empty() => None,

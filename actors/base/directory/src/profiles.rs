@@ -44,7 +44,8 @@ pub async fn read(context: &AdminContext, tenant: TenantId, account: AccountId) 
         .await
 }
 
-/// Reads an account's profile, and returns a command that leaves it unchanged. The caller then edits the command's `after`.
+/// Reads an account's profile, and returns a `SetProfile` command whose old and new profile are still equal. The caller then edits
+/// the command's field `after`.
 ///
 /// # Errors
 /// Fails if the store cannot be read, or a node of the cluster is too old for profiles.

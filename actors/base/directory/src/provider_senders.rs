@@ -15,15 +15,15 @@ use store::{
 
 use crate::DirectorySnapshot;
 
-/// The suffix of the queue name of a connected account. Queues are named like domains, and a name under `.invalid` can never exist
-/// in DNS. RFC 6761 §6.4
+/// The suffix of the queue name of a connected account (a user's account at another provider). Queues are named like domains, and a
+/// name under `.invalid` can never exist in DNS. RFC 6761 §6.4
 const QUEUE_SUFFIX: &str = ".connected-account.invalid";
 
 /// The reason that a user is given when the tenant [has turned off](DirectorySnapshot::is_provider_turned_off) sending through
 /// other providers.
 pub const SENDING_TURNED_OFF: &str = "the organisation has turned off sending through other providers";
 
-/// The name of the queue for mail from a connected account.
+/// The name of the queue for mail from a connected account (a user's account at another provider).
 ///
 /// # Errors
 /// Fails if the id of the connected account is not a valid label of a domain name.
@@ -33,21 +33,21 @@ pub fn provider_queue(source: &ConnectedAccount) -> Result<DomainName, Problem> 
     )?)
 }
 
-/// Whether a queue belongs to a connected account.
+/// Whether a queue holds the outgoing mail of a connected account (a user's account at another provider).
 #[must_use]
 pub fn is_provider_queue(queue: &DomainName) -> bool {
     queue.as_str().ends_with(QUEUE_SUFFIX)
 }
 
-/// Whether a route delivers through the provider of a connected account.
+/// Whether a route sends mail through the SMTP server of a connected account (a user's account at another provider).
 #[must_use]
 pub fn leads_to_provider(route: &Route) -> bool {
     route.remote_domain().is_some_and(is_provider_queue)
 }
 
 impl DirectorySnapshot {
-    /// The connected accounts from whose addresses an account can send. Empty if the account's tenant has turned off sending
-    /// through other providers. Does blocking I/O.
+    /// The user's accounts at other providers (connected accounts) from whose addresses the user can send. Empty if the user's
+    /// tenant has turned off sending through other providers. Does blocking I/O.
     ///
     /// # Errors
     /// Fails if the store cannot be read.
@@ -97,12 +97,14 @@ impl DirectorySnapshot {
         };
 
         let mut sources = connected_accounts(view, tenant, account)?;
-        // Skip an address whose domain has moved to this server since the account was connected.
+        // Skip a connected account that has no outgoing server, or whose domain has moved to this server since the user connected
+        // it.
         sources.retain(|source| source.send_through.is_some() && self.is_hosted_elsewhere(&source.address));
         Ok(sources)
     }
 
-    /// The connected account through which an account sends mail from `address`. Does blocking I/O.
+    /// The connected account (the user's account at another provider) through which an account sends mail from `address`. Does
+    /// blocking I/O.
     ///
     /// # Errors
     /// Fails if the store cannot be read.

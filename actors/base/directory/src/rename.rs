@@ -198,9 +198,9 @@ struct Renaming {
     command: RenameAccount,
     /// The commands that update the members and moderators of mailing lists.
     lists: Vec<Command>,
-    /// Whether the new address is now an alias of the account. The rename then replaces that alias.
+    /// Whether the new address is currently an alias of the account. The rename then replaces that alias.
     takes_alias: bool,
-    /// Other accounts that may send as the old address. The rename leaves those identities as they are.
+    /// Other accounts that may send as the old address. The rename does not change their send-as rights.
     other_senders: Vec<EmailAddress>,
 }
 
@@ -277,7 +277,8 @@ fn check_same_tenant(view: &View, tenant: TenantId, to: &EmailAddress) -> Result
     }
 }
 
-/// The aliases that lead to the address with the lookup key `key`, each with its targets after that address is renamed to `to`.
+/// The aliases that have the normalised address `key` as a target, each with the targets that it will have after that address is
+/// renamed to `to`.
 fn following_aliases(
     owners: &HashMap<String, (EmailAddress, AddressOwner)>,
     key: &str,
@@ -333,7 +334,7 @@ fn with_tag(address: &EmailAddress, tag: Option<&str>) -> EmailAddress {
     tagged.unwrap_or_else(|| address.clone())
 }
 
-/// The addresses of the other accounts that have the address `key` as an identity, and so may send as it.
+/// The addresses of the other accounts that have the right to send as the normalised address `key`.
 fn other_senders(
     store: &Store,
     tenant: TenantId,

@@ -1,5 +1,5 @@
 //! Remembers which accounts have a failing Sieve script, for the command `today`. The delivering node keeps this in memory. The
-//! details are in the trails of the messages.
+//! details are in the delivery log (trail) of each message.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -68,7 +68,7 @@ pub struct DirectorySnapshot {
     pub access: AccessIndex,
     tenants: Arc<Tenants>,
     domains: HashTrieMapSync<DomainName, DirectoryDomain>,
-    /// The account, alias or mailing list that owns each address, by the lookup key of the address.
+    /// The account, alias or mailing list that owns each address, keyed by normalised address.
     addresses: CountedMap<String, AddressOwner>,
     accounts: CountedMap<AccountId, DirectoryAccount>,
     /// The direct members of each group.
@@ -86,9 +86,10 @@ pub struct DirectorySnapshot {
     restricted: restricted_credentials::RestrictedIndex,
     /// The names of the LDAP directories in the configuration.
     ldap_sources: Arc<HashSet<String>>,
-    /// The self-service features that each tier of the configuration turns off, by the name of the tier.
+    /// The user features, such as masked addresses, that each tier (a tenant plan in the configuration) turns off, by the tier's
+    /// name.
     turned_off_by_tier: Arc<HashMap<String, Vec<SelfService>>>,
-    /// The tenants that are not completely read yet, each with the lookups that were already made in that tenant.
+    /// The tenants that are not completely loaded yet, each with the records that were already read on demand.
     incomplete: HashTrieMapSync<TenantId, HashTrieSetSync<incomplete::Lookup>>,
     /// The incomplete tenants that were fully loaded before, and lack only some recent changes.
     refreshing: HashTrieSetSync<TenantId>,
@@ -107,7 +108,8 @@ pub struct DirectorySnapshot {
     allows_any_sender: bool,
     /// Whether `smtp.check_local_senders` is off, so that Unix users may send from any address of their tenant.
     allows_any_local_sender: bool,
-    /// The lookup keys of the accounts that belong to relays with the setting `any_sender`.
+    /// The normalised addresses of the accounts that may send from any address, because a relay with the setting `any_sender` uses
+    /// them.
     unchecked_senders: Arc<[String]>,
     /// The host name of this server. Mail for the postmaster at this name is accepted, too.
     hostname: Option<DomainName>,
@@ -119,8 +121,8 @@ pub struct DirectorySnapshot {
     /// new cache.
     postmasters: Arc<Mutex<HashMap<TenantId, Resolution>>>,
     index: Indexes,
-    /// The secret key for decoy SCRAM verifiers of unknown accounts, and for signing rewritten return paths. `None` until the first
-    /// start of the server has created the key.
+    /// The secret key from which fake SCRAM verifiers for unknown accounts are derived, and with which rewritten return paths are
+    /// signed. `None` until the first start of the server has created the key.
     decoy_key: Option<DecoyKey>,
     /// For each SCRAM iteration count, the number of accounts whose verifier uses that count.
     accounts_by_iterations: BTreeMap<u32, u64>,
@@ -159,7 +161,7 @@ struct DirectoryAccount {
     credentials: Arc<Credentials>,
     /// The fingerprint of the password hash in `credentials`. It is cached, because a connection compares it before each command.
     password_fingerprint: Option<Fingerprint>,
-    /// The lookup keys of the addresses that the account may send as. The first is the account's own address.
+    /// The normalised addresses that the account may send as. The first is the account's own address.
     addresses: Vec<String>,
     /// The domains in which the account may send as any address.
     domains: Vec<DomainName>,
@@ -214,8 +216,8 @@ impl DirectorySnapshot {
         (domain.tenant == tenant).then_some(domain)
     }
 
-    /// The single account that receives mail for an address, such as that of a Unix user: the account with this address, or the
-    /// only account to which an alias with this address leads. Groups and catch-alls do not count.
+    /// The one account that receives mail for an address, such as a Unix user's address. That is the account with this address, or
+    /// the only account that an alias with this address points to. Groups and catch-alls do not count.
     pub fn local_user(&self, address: &EmailAddress) -> Option<AccountId> {
         if let AddressOwner::Account(account) = self.addresses.get(&address.lookup_key())?
             && self.group(*account).is_some()
@@ -303,7 +305,8 @@ impl DirectorySnapshot {
         }
     }
 
-    /// The renamed account whose former address is `name`, if the alias at that address still leads only to this account.
+    /// Finds the account that had the address `name` before it was renamed. `targets` are the targets of the alias that now has
+    /// that address, and must consist of only that account.
     fn renamed_from(&self, name: &str, targets: &[EmailAddress]) -> Option<(AccountId, &DirectoryAccount)> {
         let [target] = targets else { return None };
         let AddressOwner::Account(id) = self.addresses.get(&target.lookup_key())? else {
@@ -338,7 +341,7 @@ impl DirectorySnapshot {
         self.accounts.get(&account).map(|account| account.revision)
     }
 
-    /// All pairs of an account and the lookup key of another address that the account may send as. Identities for whole domains are
+    /// All pairs of an account and another (normalised) address that the account may send as. Rights to send as a whole domain are
     /// left out.
     pub(crate) fn identities(&self) -> impl Iterator<Item = (AccountId, &str)> {
         self.accounts
@@ -366,7 +369,7 @@ impl DirectorySnapshot {
         self.accounts_from(tenant, 0)
     }
 
-    /// The generator of decoy SCRAM verifiers for unknown accounts. `None` if the store has no decoy key.
+    /// The generator of fake SCRAM verifiers, which hide that an account does not exist. `None` if the store has no key for them.
     pub fn decoys(&self) -> Option<Decoys> {
         let key = self.decoy_key.as_ref()?.key;
         let counts = self.accounts_by_iterations.iter();
@@ -393,17 +396,17 @@ impl DirectorySnapshot {
         })
     }
 
-    /// The signer for the tokens of a mailing list. It shares its key with SCRAM decoys and return paths, which is safe because the
-    /// three kinds of signed text begin differently.
+    /// The signer for the tokens of a mailing list. Its secret key is also used for fake SCRAM verifiers and rewritten return
+    /// paths, which is safe because the three kinds of signed text begin differently.
     pub fn list_signer(&self, list: &KnownList) -> Result<ListSigner, Problem> {
         let key = self.decoy_key.as_ref();
         let key = key.ok_or_else(|| Problem::unavailable("the key for tokens of lists cannot be read"))?;
         Ok(ListSigner::new(&key.key, list.settings.id))
     }
 
-    /// Whether an account may send as an address, with any tag. Allowed are the account's own address, its identities in a local
-    /// domain, aliases that lead only to the account, the address of a group that lets its members send, and each of these in an
-    /// alias domain.
+    /// Whether an account may send as an address, with any `+tag`. Allowed are the account's own address, the local addresses that
+    /// it was granted with `identity add`, aliases that lead only to the account, the address of a group that lets its members
+    /// send, and each of these in an alias domain.
     pub fn may_send_as(&self, id: AccountId, address: &EmailAddress) -> bool {
         let (Some(account), Domain::Name(domain)) = (self.accounts.get(&id), address.domain()) else {
             return false;
@@ -412,7 +415,7 @@ impl DirectorySnapshot {
             return false;
         }
 
-        // An identity also covers the addresses that differ from it only by a tag or by an alias domain.
+        // The right to send as an address also covers that address with a `+tag`, and the same address in an alias domain.
         let found = self.owner(address);
         let meant = found
             .as_ref()

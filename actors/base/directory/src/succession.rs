@@ -1,5 +1,5 @@
-//! Keeps the next holder of an address from inheriting the aliases, catch-alls and identities that were meant for the former
-//! holder.
+//! Keeps the next holder of an address from inheriting the aliases, catch-alls and send-as rights (identities) that were meant for
+//! the former holder.
 //!
 //! The aliases of a deleted account stay as long as the account can be restored. They are removed when the account is deleted
 //! permanently, or when somebody else gets its address. Each of these changes is one batch with the removal, so a rejected command
@@ -22,21 +22,23 @@ use store::{
 
 use crate::{DirectorySnapshot, argument, commit, current_snapshot};
 
-/// The planned changes to the aliases, catch-alls and identities that were meant for the former holder of an address.
+/// The planned changes that keep the new holder of an address from inheriting the aliases, catch-alls and send-as rights of the
+/// former holder.
 #[derive(Default)]
 pub struct Handover {
-    /// The commands that make the changes. They belong at the start of the batch that gives the address away.
+    /// The store commands that change the aliases, catch-alls and send-as rights. They belong at the start of the batch that gives
+    /// the address to its new holder.
     pub commands: Vec<Command>,
     /// Notes that tell the administrator what was changed, and what still leads to the address.
     pub notes: Vec<String>,
-    /// The lookup keys of the aliases that stay unchanged, because the new holder is meant to have them.
+    /// The normalised addresses of the aliases that stay unchanged, because the new holder is meant to have them.
     kept_aliases: BTreeSet<String>,
     /// The address to which aliases are redirected, if their account is restored under another address.
     new_address: Option<EmailAddress>,
 }
 
-/// The lookup keys of the addresses of deleted accounts, and of all identities. Only these addresses need a [`Handover`]. Does
-/// blocking I/O.
+/// The normalised addresses of deleted accounts, and those that any account was granted the right to send as. Only these addresses
+/// need a [`Handover`] before a new account gets them. Does blocking I/O.
 ///
 /// # Errors
 /// Fails if the store cannot be read.
@@ -50,7 +52,7 @@ pub fn used_addresses(
     Ok(keys)
 }
 
-/// The lookup keys of the addresses of a tenant's deleted accounts. Unlike [`used_addresses`], this leaves out identities, which
+/// The normalised addresses of a tenant's deleted accounts. Unlike [`used_addresses`], this leaves out send-as addresses, which
 /// [`DirectorySnapshot::is_identity`] finds faster. Does blocking I/O.
 ///
 /// # Errors
@@ -63,7 +65,8 @@ pub fn deleted_addresses(view: &View, tenant: TenantId) -> Result<HashSet<String
 }
 
 impl Handover {
-    /// Plans the handover of an unused address that the account `holder` is about to get. `holder` is `None` for a new account.
+    /// Plans the removal of the aliases, catch-alls and send-as rights that were meant for the former holder of an address, before
+    /// the account `holder` gets that address. `holder` is `None` for a new account.
     ///
     /// # Errors
     /// Fails if the store cannot be read.
@@ -125,7 +128,8 @@ impl Handover {
         read.await
     }
 
-    /// Adds the changes for an account that gives up its address: it is deleted permanently, or is restored under `new_address`.
+    /// Plans the changes to aliases and catch-alls when an account gives up its address, because the account is deleted permanently
+    /// or is restored under `new_address`.
     pub(crate) async fn vacate(
         mut self,
         context: &AdminContext,
@@ -158,8 +162,8 @@ impl Handover {
         context: &AdminContext,
         mut commands: Vec<Command>,
     ) -> Result<Command, Problem> {
-        // A rename in `commands` was planned against the aliases as they are before the handover. Adjust the rename to the targets
-        // that the handover leaves.
+        // If `commands` contains a rename of an account, that rename was planned without the alias changes in `self`, which run
+        // first. Adjust the rename to the alias targets that remain after those changes.
         for command in &mut commands {
             if let Command::RenameAccount(rename) = command {
                 for alias in &mut rename.aliases {
@@ -229,8 +233,8 @@ fn last_holder(view: &View, tenant: TenantId, address: &EmailAddress) -> Result<
 }
 
 impl Handover {
-    /// The targets that the alias with this lookup key will have after the handover. `None` if the handover does not change the
-    /// alias.
+    /// The targets that the alias with the normalised address `key` will have after the planned changes. `None` if the alias does
+    /// not change.
     fn new_targets(&self, key: &str) -> Option<&[EmailAddress]> {
         self.commands.iter().rev().find_map(|command| match command {
             Command::SetAlias(set) if set.address.lookup_key() == key => Some(set.after.as_slice()),
@@ -278,7 +282,8 @@ impl Handover {
         Ok(())
     }
 
-    /// Plans the removal of `address` from the `targets` of one alias. `instead` ends the note, and names the replacement, if any.
+    /// Plans the removal of `address` from the `targets` of one alias. `instead` is appended to the message for the administrator,
+    /// and names the replacement address, if any.
     fn remove_from_alias(
         &mut self,
         snapshot: &DirectorySnapshot,
@@ -292,7 +297,7 @@ impl Handover {
             return;
         }
 
-        // An earlier command of this handover may have changed the alias already.
+        // A command that was planned earlier for this batch may have changed the alias already.
         let before = self
             .new_targets(&alias.lookup_key())
             .map_or(targets, <[_]>::to_vec);
@@ -325,7 +330,7 @@ impl Handover {
         }
     }
 
-    /// Plans the removal of the identities that let other accounts send as this address.
+    /// Plans the removal of other accounts' rights to send as this address.
     fn remove_identities(
         &mut self,
         view: &View,
@@ -354,8 +359,8 @@ impl Handover {
         Ok(())
     }
 
-    /// Adds a note for each account that forwards to this address. The forwarding stays, because its owner may have no other way to
-    /// get their mail.
+    /// Adds a warning for the administrator about each account that forwards to this address. The forwarding stays, because its
+    /// owner may have no other way to get their mail.
     fn note_forwardings(
         &mut self,
         view: &View,
@@ -382,8 +387,8 @@ impl Handover {
         Ok(())
     }
 
-    /// Adds a note that names the aliases and groups which will still lead to an address. They may have been set up for the new
-    /// holder.
+    /// Adds a warning for the administrator that names the aliases and groups which will still lead to an address. They may have
+    /// been set up for the new holder.
     fn note_remaining_aliases(&mut self, snapshot: &DirectorySnapshot, address: &EmailAddress) {
         let mut remaining = snapshot.aliases_and_groups_leading_to(address);
         remaining.retain(|key| self.new_targets(key).is_none());

@@ -12,10 +12,10 @@ use store::{
     view::View,
 };
 
-/// How long an account stays a suspect. This equals the window in which new recipients are counted.
+/// How long an account stays flagged as possibly compromised. This equals the window in which new recipients are counted.
 const TERM: Duration = Duration::from_hours(24);
 
-/// Builds the command that marks an account as a suspect for one day.
+/// Builds the command that flags an account as possibly compromised for one day.
 ///
 /// # Errors
 /// Fails if the record cannot be encoded.
@@ -29,7 +29,8 @@ pub fn mark(tenant: TenantId, account: AccountId, now: Timestamp) -> Result<Comm
     .map(Command::Save)
 }
 
-/// Whether an account is marked as a suspect at the time `now`. Does blocking I/O.
+/// Whether an account is flagged as possibly compromised at the time `now`, because it has sent to too many new recipients. Does
+/// blocking I/O.
 ///
 /// # Errors
 /// Fails if the store cannot be read.

@@ -94,8 +94,8 @@ pub async fn nodes_behind(context: &AdminContext) -> Vec<String> {
 }
 
 async fn end_connections_here(context: AdminContext, directory: Directory, account: AccountId) -> usize {
-    // Catch up first, or a client could log in again with the old password. A failure is ignored, because a node that cannot catch
-    // up ends all its sessions.
+    // Wait for this node's directory to have the latest changes before closing connections, or a client could log in again with the
+    // old password. A failure is ignored, because a node that cannot catch up ends all its sessions.
     drop(directory.catch_up().await);
     end_those_of(&context, &|other| other == account).await
 }

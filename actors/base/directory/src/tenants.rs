@@ -18,7 +18,8 @@ use store::{
 
 use super::commit;
 
-/// Creates the records that every store needs, unless they exist: the default tenant, and the key for decoy SCRAM verifiers.
+/// Creates the records that every store needs, unless they exist: the default tenant, and the secret key for the fake SCRAM
+/// verifiers of unknown accounts.
 ///
 /// # Errors
 /// Fails if the store cannot be written.
@@ -30,8 +31,8 @@ pub async fn prepare(context: &AdminContext) -> Result<(), Problem> {
         max_accounts: None,
     };
     let key = KeepDecoyKey { key: rand::random() };
-    // If the default tenant's shard is down, that tenant exists already. Skip it, so that changes of other tenants do not need that
-    // shard.
+    // Create the default tenant only if its database (shard) is up. If that database is down, the tenant exists already, and
+    // changes of other tenants must not fail because of the outage.
     if context.store.is_available(DEFAULT_TENANT) {
         create(context, Command::CreateTenant(tenant)).await?;
     }

@@ -14,7 +14,7 @@ use crate::{Directory, DirectorySnapshot, Resolution, snapshot::incomplete::Cert
 /// Timeout of a request that waits for the directory to load. It is below one minute, after which most proxies give up.
 pub const LOADING_LIMIT: Duration = Duration::from_secs(50);
 
-/// Timeout of a lookup. After it, the client gets a temporary error.
+/// Timeout for reading a few records on demand while the directory loads. After the timeout, the client gets a temporary error.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How often a waiting caller checks the progress of loading. It must poll, because nothing announces that a shard has gone down.
@@ -92,7 +92,8 @@ impl Directory {
         Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_credential(&id))).await
     }
 
-    /// Makes lookups until `question` has a certain answer. Every failure, including the timeout, becomes [`still_loading`].
+    /// Reads missing records into the snapshot until `question` reports that the snapshot has all records that it needs. Every
+    /// failure, including the timeout, becomes [`still_loading`].
     async fn look_up(
         &self,
         question: impl Fn(&DirectorySnapshot) -> Certainty + Send + 'static,
@@ -125,15 +126,16 @@ impl Directory {
         }
     }
 
-    /// Whether this cluster node cannot reach the shard of a tenant. Other nodes may still reach the shard and change the tenant,
-    /// so the snapshot may be stale.
+    /// Whether this cluster node has lost its connection to the database (shard) that holds a tenant. Other nodes may still reach
+    /// that database and change the tenant, so the snapshot may be stale. Always false outside a cluster.
     pub fn is_cut_off(&self, tenant: TenantId) -> bool {
         self.member
             .get()
             .is_some_and(|(node, _)| !node.store.is_available(tenant))
     }
 
-    /// Whether this cluster node cannot reach the shard of the tenant to which a lookup key or normalised login name belongs.
+    /// Whether this cluster node has lost its connection to the database (shard) that holds the tenant of `name`, a normalised
+    /// address or login name. Always false outside a cluster.
     pub fn is_cut_off_from(&self, name: &str) -> bool {
         self.member.get().is_some()
             && self

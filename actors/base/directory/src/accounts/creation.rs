@@ -145,8 +145,8 @@ pub async fn add_with(
     add_with_handover(context, address, password, profile, &Handover::default()).await
 }
 
-/// Creates an account like [`add_with`], and gives a new domain its DKIM keys. Returns a note if the new domain may be a typing
-/// error, or if the address had another holder before.
+/// Creates an account like [`add_with`], and gives a new domain its DKIM keys. Returns a warning for the administrator if the new
+/// domain may be a typing error, or if the address had another holder before.
 ///
 /// # Errors
 /// Fails if the address is taken or is not valid for an account, or the store cannot be written.
@@ -184,7 +184,8 @@ async fn add_with_notes(
     )])
 }
 
-/// Creates an account like [`add_with`], in one batch with the [`Handover`] that detaches the address from its former holder.
+/// Creates an account like [`add_with`]. The same batch applies the [`Handover`], which removes the aliases, catch-alls and send-as
+/// rights that were meant for the address's former holder.
 ///
 /// # Errors
 /// Fails if the address is taken or is not valid for an account, or the store cannot be written.

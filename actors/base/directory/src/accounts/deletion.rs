@@ -103,8 +103,8 @@ pub async fn delete(context: &AdminContext, address: &EmailAddress) -> Result<()
         .map(drop)
 }
 
-/// Deletes an account permanently, in one batch with the changes to its aliases and with the commands in `more`. Returns notes for
-/// the administrator.
+/// Deletes an account permanently, in one batch with the changes to its aliases and with the commands in `more`. Returns remarks to
+/// show to the administrator.
 ///
 /// # Errors
 /// Fails if the account is under a legal hold, or the store cannot be written.
@@ -133,7 +133,8 @@ pub async fn prepare_deletion(context: &AdminContext, account: FoundAccount) -> 
         .read(move |store| mailbox::names(&store.snapshot(), tenant, id))
         .await?;
 
-    // The store checks for a legal hold, too, but by then the account would already have left its lists.
+    // Check for a legal hold now. The store checks too, but by then the account would already have been removed from its mailing
+    // lists.
     check_not_held(context, tenant, id, &address).await?;
 
     // An account that is already soft-deleted has left its lists, and its address may belong to another account by now.

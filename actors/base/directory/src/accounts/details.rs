@@ -230,7 +230,8 @@ impl AccountRecords {
         })
     }
 
-    /// Builds the answer of `account show`, without the forwarding targets if the caller may not see them.
+    /// Builds the answer of `account show`, without the forwarding targets if the caller may not see where the account forwards its
+    /// mail.
     fn into_details(self, snapshot: &DirectorySnapshot, caller: &Caller) -> AccountDetails {
         let Self {
             found,

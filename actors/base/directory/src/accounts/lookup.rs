@@ -19,7 +19,7 @@ pub struct FoundAccount {
     pub tenant: TenantId,
     /// The id of the account, which stays the same when the account is renamed.
     pub id: AccountId,
-    /// The stored account: its address, passwords, identities and suspension.
+    /// The stored account: its address, passwords, send-as addresses and suspension.
     pub record: records::Account,
     /// The storage usage and quota of the account.
     pub state: AccountState,

@@ -1,4 +1,4 @@
-//! The operations that add, delete, list and show aliases. Their public path is in [`crate::domains`].
+//! The operations that add, delete, list and show aliases. Other crates import these operations from [`crate::domains`].
 
 use message::address::EmailAddress;
 use operation_schema::{Problem, Spec};

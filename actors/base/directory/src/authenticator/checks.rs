@@ -17,8 +17,8 @@ use crate::{Directory, DirectorySnapshot, password_hashing::hash_with};
 pub(super) struct StoredPassword {
     pub(super) tenant: TenantId,
     pub(super) account: AccountId,
-    /// The hash of the password. For a password in an LDAP directory, this is a decoy hash that serves only as the key in the cache
-    /// of verified passwords.
+    /// The hash of the password. A password in an LDAP directory has no local hash, so it gets a dummy hash, which only identifies
+    /// its entry in the cache of verified passwords.
     pub(super) hash: PasswordHash,
     pub(super) entry: Option<Arc<LdapEntry>>,
 }
@@ -69,12 +69,12 @@ impl StoredPassword {
 /// The result of a hash comparison in which the password was right.
 pub(super) struct Verified {
     pub(super) stored: StoredPassword,
-    /// The new hash that replaces an imported one, if the imported hash may be replaced.
+    /// A new Argon2id hash of the password, if the stored hash was imported from other software and may be replaced.
     replacement: Option<Password>,
 }
 
-/// Compares a password with the stored hash. Also computes one hash of the configured cost for an unknown account and for a
-/// mismatch with an imported hash, so that the timing reveals neither. Blocks the thread while hashing.
+/// Compares a password with the stored hash. If the account is unknown, or the password does not match an imported hash, a dummy
+/// hash of the configured cost is computed, so that the timing reveals neither case. Blocks the thread while hashing.
 pub(super) fn compare(
     stored: Option<StoredPassword>,
     password: &Secret,
@@ -102,14 +102,14 @@ pub(super) fn compare(
         _ => {}
     }
 
-    // `black_box` keeps the compiler from optimising away the decoy hash, whose result is unused.
+    // `black_box` keeps the compiler from optimising away the dummy hash that equalises the timing, whose result is unused.
     black_box(decoy.verify(&prepared));
     None
 }
 
 impl Verified {
-    /// Stores the replacement for an imported hash, if there is one. If the write fails, the login still succeeds, and the next
-    /// login retries.
+    /// Replaces a password hash that was imported from other software by the new hash, if one was computed. If the write fails, the
+    /// login still succeeds, and the next login retries.
     pub(super) async fn replace_hash(self, directory: &Directory) -> StoredPassword {
         let Self {
             mut stored,

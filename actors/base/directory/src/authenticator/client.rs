@@ -9,7 +9,7 @@ use super::{LoginAttempt, Msg, PasswordResult};
 use crate::{Directory, credentials::CredentialRef};
 
 /// Timeout for an answer of the authenticator, which includes the time in its queue and the delay of a refusal. It is shorter than
-/// the time limit for one turn of a connection.
+/// the time limit within which a connection actor must handle one message.
 pub const ANSWER_LIMIT: Duration = Duration::from_secs(45);
 
 /// The most times that a right password is verified again because its account changed during the verification.

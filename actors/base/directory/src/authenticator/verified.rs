@@ -1,4 +1,4 @@
-//! The cache of verified passwords. The cache belongs to the process, which hands it to its successor at a restart.
+//! The cache of verified passwords. When the server restarts itself, the old process passes the cache to the new process.
 
 use std::sync::Arc;
 

@@ -105,7 +105,8 @@ impl CredentialEnd {
 }
 
 impl Directory {
-    /// Begins to watch a credential, like [`Self::hold`], and returns a value with which a stream or long poll can await its end.
+    /// Begins to watch a credential for revocation or expiry, like [`Self::hold`]. A stream or long poll can await the returned
+    /// value, which signals that the credential is no longer valid.
     #[must_use]
     pub fn end_of(&self, credential: CredentialRef, protocol: Protocol) -> CredentialEnd {
         let signal = Arc::<EndSignal>::default();
@@ -153,8 +154,8 @@ pub(crate) async fn watch(node: Node, directory: Directory) {
     }
 }
 
-/// Checks the credentials of all connections once. `cut_off_before` and the result say since when each tenant with connections has
-/// been unreachable.
+/// Checks the credentials of all open connections once. Returns, for each tenant with connections whose data this node cannot
+/// reach, the time at which the outage was first seen. `cut_off_before` is the result of the previous call.
 async fn check_all(
     node: &Node,
     directory: &Directory,
@@ -186,8 +187,8 @@ async fn check_all(
             if is_node_cut_off || directory.is_cut_off(tenant) {
                 let since = cut_off_before.get(&tenant).copied().unwrap_or_else(Instant::now);
                 cut_off_since.insert(tenant, since);
-                // Start closing two intervals before the limit: the node may have been cut off just after a round, and a connection
-                // may need a second call.
+                // Start closing connections two check intervals before `CUT_OFF_LIMIT`. The outage may have begun up to one
+                // interval before it was noticed, and a connection may need a second `close` call, which comes one interval later.
                 if since.elapsed() + 2 * CHECK_INTERVAL >= CUT_OFF_LIMIT {
                     holder.close();
                 }

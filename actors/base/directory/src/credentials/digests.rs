@@ -12,8 +12,8 @@ pub fn password_digest(snapshot: &DirectorySnapshot, account: AccountId) -> Opti
     Some(blake3::hash(credentials.password.as_ref()?.to_phc().as_bytes()).into())
 }
 
-/// The value that a session from the OpenID provider stores in place of the password digest. The value still changes with the
-/// password, and marks the session as coming from the provider without a new field in the record.
+/// The value that a web session stores in place of the password digest if the user logged in through OpenID Connect. The value
+/// still changes with the password, and identifies the session as an OpenID login without a new field in the record.
 #[must_use]
 pub fn provider_digest(password: Option<[u8; 32]>) -> [u8; 32] {
     blake3::derive_key(

@@ -10,21 +10,21 @@ use store::{
 use super::{Ended, Fingerprint, Purpose, provenance::provenance_name};
 use crate::DirectorySnapshot;
 
-/// The name of the provenance record that says who created an invitation.
+/// The name of the stored record that says who created an invitation.
 #[must_use]
 pub fn name_of_maker(account: AccountId, invitation: &Invitation) -> String {
     provenance_name(account, "invitation", Fingerprint::of(&invitation.hash))
 }
 
-/// Whether an invitation to this account works only if its creator is recorded. That is so for an administrator who has a password:
-/// the help desk may have created the invitation before the account got its role.
+/// Whether an invitation link for this account is refused unless the store records who created the link. True for an administrator
+/// who has a password: the help desk may have created the invitation before the account became an administrator.
 #[must_use]
 pub fn needs_known_maker(snapshot: &DirectorySnapshot, account: AccountId) -> bool {
     snapshot.access.roles.contains_key(&account) && snapshot.password_fingerprint(account).is_some()
 }
 
-/// The reason why an invitation is void because of its creator, such as a lost role. `None` if the creator is no obstacle. Does
-/// blocking I/O.
+/// The reason why an invitation is void because of its creator, such as a lost role. `None` if nothing about the creator makes the
+/// invitation void. Does blocking I/O.
 ///
 /// # Errors
 /// Fails if the store cannot be read.

@@ -1,4 +1,5 @@
-//! The names of the [provenance](super::provenance) records of scheduled mail and of public links.
+//! Builds the names of [provenance](super::provenance) records, which say which credential created a scheduled message or a public
+//! link.
 //!
 //! Scheduled mail and links can end in many ways, some of them inside store commands. So nothing removes their provenance records
 //! directly: the sweeper finds them with [`is_orphan`]. The name of a link's record depends on the link's secret, so a leftover
@@ -17,21 +18,21 @@ const SCHEDULED_MAIL: &str = "mail";
 const COLLECTION_LINK: &str = "collection-link";
 const FILE_LINK: &str = "file-link";
 
-/// The name of the provenance record of a spooled message that is scheduled to be sent later.
+/// The name of the record that says which credential scheduled a message to be sent later.
 #[must_use]
 pub fn scheduled_mail(sender: AccountId, message: MessageId) -> String {
     provenance_name(sender, SCHEDULED_MAIL, message)
 }
 
-/// The name of the provenance record of a collection's public link.
+/// The name of the record that says which credential created the public link of a collection, such as a calendar.
 #[must_use]
 pub fn collection_link(key: MailboxKey, secret: &[u8]) -> String {
     let id = format!("{}/{}", key.mailbox, Fingerprint::of(secret));
     provenance_name(key.account, COLLECTION_LINK, id)
 }
 
-/// The name of the provenance record of a file's public link. `property` is the value of the stored property that contains the
-/// link's secret.
+/// The name of the record that says which credential created the public link of a file. `property` is the value of the stored
+/// property that contains the link's secret.
 #[must_use]
 pub fn file_link(key: MailboxKey, file: Uid, property: &str) -> String {
     let fingerprint = Fingerprint::of(property.as_bytes());
@@ -39,14 +40,15 @@ pub fn file_link(key: MailboxKey, file: Uid, property: &str) -> String {
     provenance_name(key.account, FILE_LINK, id)
 }
 
-/// Whether a provenance record belongs to scheduled mail or a public link that certainly no longer exists. Does blocking I/O.
+/// Whether a provenance record (which says who created an object) is left over from a scheduled message or a public link that
+/// certainly no longer exists. Does blocking I/O.
 #[must_use]
 pub fn is_orphan(view: &View, tenant: TenantId, name: &str) -> bool {
     mail_or_link_exists(view, tenant, name) == Some(false)
 }
 
-/// Whether the scheduled mail or public link that a provenance record names still exists. `None` if the record is of another kind,
-/// or the store cannot be read.
+/// Whether the scheduled message or public link whose creator is recorded under `name` still exists. `None` if the record is about
+/// another kind of object, or the store cannot be read.
 fn mail_or_link_exists(view: &View, tenant: TenantId, name: &str) -> Option<bool> {
     let key = |owner: &str, id: &str| Some(MailboxKey::new(tenant, owner.parse().ok()?, id.parse().ok()?));
 

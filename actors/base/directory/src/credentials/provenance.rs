@@ -17,7 +17,8 @@ pub use store::key::credential::provenance_name;
 use super::CredentialRef;
 use crate::CREDENTIAL_FORMAT_LEVEL;
 
-/// Whether all nodes of the cluster understand the records of [`store::record::credential`].
+/// Whether all nodes of the cluster are new enough for the records of [`store::record::credential`], such as those that say which
+/// credential created a link.
 ///
 /// # Errors
 /// Fails if the store cannot be read.
@@ -53,7 +54,7 @@ pub async fn record(
     )?)))
 }
 
-/// Builds the command that deletes a provenance record.
+/// Builds the command that deletes the record of which credential created an object.
 #[must_use]
 pub fn removal(tenant: TenantId, name: &str) -> Command {
     Command::Save(Save::delete(&PROVENANCES, tenant, name))

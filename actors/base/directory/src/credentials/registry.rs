@@ -24,7 +24,7 @@ pub trait Holder: Send + Sync {
     fn close(&self);
 }
 
-/// The credentials of all connections of this process.
+/// The registry of the credentials with which this process's open connections have logged in.
 #[derive(Default)]
 pub(crate) struct OpenCredentials {
     pub(super) entries: Mutex<HashMap<u64, Arc<Entry>>>,
@@ -34,7 +34,7 @@ pub(crate) struct OpenCredentials {
 }
 
 impl OpenCredentials {
-    /// Counts the connections whose credential has not ended and whose account `is_meant` accepts.
+    /// Counts the open connections whose credential is still valid, and for whose account the predicate `is_meant` returns true.
     pub(crate) fn count(&self, is_meant: impl Fn(AccountId) -> bool) -> usize {
         let entries = self.entries.lock();
         let valid = entries.values().filter(|entry| entry.ended.get().is_none());

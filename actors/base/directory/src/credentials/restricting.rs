@@ -35,7 +35,8 @@ use super::{
 };
 use crate::{commit, current_snapshot, require_level};
 
-/// The most folders in one restriction. This and [`MAX_SENDERS`] keep the record small that holds all restrictions of an account.
+/// The most folders that a restricted app password or token may name. One record holds all restrictions of an account, and this
+/// limit and [`MAX_SENDERS`] keep that record small.
 const MAX_FOLDERS: usize = 100;
 const MAX_SENDERS: usize = 20;
 
@@ -233,7 +234,7 @@ impl TokenRestrictionOptions {
         self.common.is_given() || !self.mcp.is_empty() || self.all_folders
     }
 
-    /// Whether the request names folders. If so, its answer reveals which folders exist.
+    /// Whether the request names any folder. The response to such a request reveals whether the account has that folder.
     #[must_use]
     pub const fn names_folders(&self) -> bool {
         !self.common.folder.is_empty()
@@ -381,14 +382,16 @@ fn prepare_addition(
     let before: Option<RestrictedCredentials> =
         match read::record(view, &RESTRICTED_CREDENTIALS.named(tenant, &name)) {
             Ok(before) => before,
-            // Overwrite a damaged record. The credentials in it already had no access, and a new record does not change that.
+            // Overwrite a damaged record of restrictions. The restricted credentials that it listed already have no access, and
+            // they stay without access under the new record.
             Err(ReadError::Damaged(_)) => return Ok(save(vec![added])?),
             Err(error) => return Err(error.into()),
         };
     let record = read::directory::account(view, tenant, account)?;
     let record = record.ok_or_else(|| Problem::not_found("the account has just been deleted"))?;
 
-    // A credential and its restriction are committed together, so this view has either both or neither.
+    // Drop the restrictions of credentials that no longer exist. That is safe because a credential and its restriction are
+    // committed together, so this store view has either both or neither.
     let mut kept = Vec::new();
     for known in before.iter().flat_map(|before| &before.0) {
         let exists = match &known.source {

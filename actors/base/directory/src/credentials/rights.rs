@@ -80,8 +80,8 @@ impl Rights {
         Ok(rights)
     }
 
-    /// The rights of a token or web session, ignoring the idle timeout. A session on a remembered device still has its idle
-    /// timeout, because that is already the longest time that its tenant allows.
+    /// The rights of a token or web session, ignoring the idle timeout. The exception is a session on a remembered device: its idle
+    /// timeout still applies, being the longest that the tenant allows.
     ///
     /// # Errors
     /// Fails if the credential has expired or ended for any other reason.
@@ -105,7 +105,7 @@ impl Rights {
         includes(snapshot, &self.grant, role) && is_subset(needed, self.scopes)
     }
 
-    /// Whether these rights cover an account, and their holder could gain no further rights by taking that account over.
+    /// Whether the holder of these rights administers an account, and could gain no further rights by taking that account over.
     #[must_use]
     pub fn outrank(&self, snapshot: &DirectorySnapshot, account: AccountId) -> bool {
         let Some(tenant) = snapshot.tenant(account) else {
@@ -165,8 +165,8 @@ impl Rights {
         // The credential must not exceed what its creator could grant today.
         let grantable = grantable(snapshot, &record.maker, &record.grant, now);
         let is_within = grantable.is_some_and(|scopes| is_subset(rights.scopes, scopes));
-        // The scope for masks is added after that comparison, because no role has it. The creator's right to grant it was checked
-        // when the token was made.
+        // Add the scope for masked addresses only after the token's scopes were compared with its creator's: no role has that
+        // scope, so the comparison would always fail. The creator's right to grant the scope was checked when the token was made.
         if let CredentialKind::Token { scopes, .. } = &record.kind
             && scopes.iter().any(|name| name == Scopes::MASKS_WRITE)
         {
@@ -188,8 +188,8 @@ impl Rights {
     }
 }
 
-/// Checks that the login which started a web session would still succeed: the password, the access epoch and the passkey are
-/// unchanged.
+/// Checks that the login which started a web session would still succeed: the password and the passkey are unchanged, and `account
+/// secure` has not run since.
 fn check_login(
     snapshot: &DirectorySnapshot,
     session: &IndexedCredential,
@@ -205,8 +205,8 @@ fn check_login(
     let Some(details) = snapshot.session_details(session) else {
         return Ok(());
     };
-    // The digest covers only the local password hash, which stays when an LDAP directory takes over the account. The fingerprint
-    // detects that case.
+    // Compare the password's fingerprint, too. The digest above covers only the local password hash, which stays the same when the
+    // account's password moves to an LDAP directory. The fingerprint changes then.
     require(
         details.password == snapshot.password_fingerprint(account),
         "the password was changed",

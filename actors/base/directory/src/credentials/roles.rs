@@ -111,15 +111,16 @@ const OWNER: Scopes = Scopes::of(&[
     MailSend,
 ]);
 
-/// The role of an account. An account without an administrative role is the owner of itself. `None` if the account is unknown.
+/// The role of an account. An account without an administrative role gets the role `Owner`, which covers only that account. `None`
+/// if the account is unknown.
 #[must_use]
 pub fn role_of(snapshot: &DirectorySnapshot, account: AccountId) -> Option<Grant> {
     let owner = Grant::Owner(snapshot.tenant(account)?, account);
     Some(snapshot.access.roles.get(&account).cloned().unwrap_or(owner))
 }
 
-/// Whether the role `wide` includes the role `narrow`. If `narrow` is the owner of an account, `wide` must also include that
-/// account's administrative role.
+/// Whether the role `wide` includes the role `narrow`. If `narrow` is the `Owner` role of an account that is also an administrator,
+/// `wide` must include that administrative role, too.
 #[must_use]
 pub fn includes(snapshot: &DirectorySnapshot, wide: &Grant, narrow: &Grant) -> bool {
     if wide == narrow || *wide == Grant::Operator {

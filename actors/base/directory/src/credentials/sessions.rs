@@ -75,8 +75,8 @@ pub fn keeps_role(
         return true;
     };
 
-    // Ignore uses of the role that followed a later authentication: this request may come with a stolen copy of the cookie from
-    // before that authentication.
+    // Count only uses of the role that were made under this request's authentication or an earlier one. Otherwise a stolen copy of
+    // an old cookie would keep its role for as long as the real user, who has authenticated again, keeps working.
     let role_uses = [*last_administered, session.administered_here()]
         .into_iter()
         .flatten();

@@ -46,7 +46,8 @@ pub(super) fn advice(answers: &[ServerAnswer<'_>]) -> String {
         );
     }
 
-    // The serial numbers do not decide: some DNS providers never change them.
+    // The zone serial numbers do not show which servers are up to date (some DNS providers never change them), so give advice for
+    // both cases.
     let fault = wrong.first().and_then(|answer| answer.fault.as_deref());
     format!(
         "the name servers disagree: wait if you have just corrected it, and otherwise correct it at {names}, where {}",

@@ -50,7 +50,8 @@ impl Lookups {
 
         let mut each = Vec::new();
         for (name, zone) in of_domain.iter().flat_map(DnsZone::each_server) {
-            // If the host is in the same zone as the domain, the resolver asks the later entry, so the single server comes last.
+            // Put the zone with this one name server last. If the host name is in the same zone as the domain, the list has that
+            // zone twice, and the resolver uses the later entry.
             let zones = Vec::from_iter(of_host.iter().cloned().chain([zone]));
             each.push((name.to_owned(), Resolver::of_zones(&settings, &zones)?));
         }

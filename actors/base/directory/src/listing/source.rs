@@ -24,7 +24,7 @@ pub(crate) struct AddressSource {
     /// The snapshot whose indexes are searched. `None` if the store is scanned instead, as when no server runs.
     snapshot: Option<Arc<DirectorySnapshot>>,
     kinds: &'static [AddressKind],
-    /// If set, only the aliases that have a target with this lookup key are wanted.
+    /// If set, only the aliases that have this normalised address as a target are wanted.
     pub(crate) target: Option<String>,
 }
 
@@ -47,8 +47,8 @@ impl AddressSource {
         source
     }
 
-    /// Yields a tenant's addresses after the lookup key `after` that contain `text` and are in one of `domains`, if any are given.
-    /// May also yield other addresses, even of other kinds, which the caller must filter out. Does blocking I/O.
+    /// Yields the addresses of a tenant that sort after `after`, contain `text`, and are in one of `domains` (in any domain if none
+    /// is given). May also yield other addresses, even of other kinds, which the caller must filter out. Does blocking I/O.
     pub(crate) fn read<'a>(
         &'a self,
         view: &'a View,
@@ -92,8 +92,8 @@ impl AddressSource {
     }
 }
 
-/// Whether the displayed form of an address may contain `text`. An international address is displayed differently from its lookup
-/// key, so it always passes here, and is filtered by its record.
+/// Whether the displayed form of the normalised address `key` may contain `text`. Always true for an international address, which
+/// is displayed differently from its normalised form. Such an address is filtered later, when its record has been read.
 fn may_contain(key: &str, text: &str) -> bool {
     key.contains(text) || key.contains("xn--") || !key.is_ascii()
 }

@@ -25,7 +25,7 @@ use super::{
     find, id, is_stranger, record_name, site_host, untagged,
 };
 
-/// The most senders that a mask remembers. The least recent is dropped first.
+/// The most senders that a masked address remembers. The least recent is dropped first.
 const MAX_SENDERS: usize = 20;
 
 /// The header fields from which mail clients take the recipients of a reply or a read receipt.
@@ -44,7 +44,7 @@ const PARTY_FIELDS: [&str; 10] = [
 /// The most addresses that are remembered from each field in [`PARTY_FIELDS`].
 const MAX_PARTIES: usize = 20;
 
-/// A message that is being delivered to a mask.
+/// A message that is being delivered to a masked address.
 #[derive(Clone)]
 pub struct MaskArrival {
     /// The address in From, or else the return path. `None` for a report that this server has generated, such as a bounce.
@@ -82,8 +82,8 @@ impl MaskArrival {
         }
     }
 
-    /// Notes whether the sender has written one of the owner's real addresses into the message, perhaps as a guess at who owns the
-    /// mask. Does blocking I/O.
+    /// Checks whether the message `text` contains one of the real addresses of the masked address's owner, and remembers the
+    /// result. The sender may have put the address there to test a guess at who the owner is. Does blocking I/O.
     #[must_use]
     pub fn with_guesses(mut self, masking: &Masking, text: &[u8]) -> Self {
         if masking.is_guessed_in(text) {

@@ -24,34 +24,35 @@ use store::{
 use super::{find, id, of_account, record_name, site_host};
 use crate::{accounts::FoundAccount, argument, current_snapshot};
 
-/// The most masks that an account may have if its tier sets no limit.
+/// The most masked addresses that an account may have if its tier sets no limit.
 const DEFAULT_LIMIT: u32 = 1000;
-/// The most masks that an account may ever create, including deleted ones. Each mask leaves a permanent record, so the total must
-/// be bounded.
+/// The most masked addresses that an account may ever create, including deleted ones. Each leaves a permanent record, so the total
+/// must be bounded.
 const MAX_MASKS_EVER: u32 = 100_000;
-/// The longest prefix that a request may give for a mask. Fastmail has the same limit.
+/// The longest prefix that a request may give for a masked address. Fastmail has the same limit.
 const MAX_PREFIX_BYTES: usize = 64;
-/// A prefix is cut to this many bytes, so that the local part stays within 64 bytes with its random code and a tag.
+/// The prefix of a new masked address is cut to this many bytes, so that the local part stays within 64 bytes with its random code
+/// and a `+tag`.
 const USED_PREFIX_BYTES: usize = 32;
-/// The most bytes in each of the site, the description and the URL of a mask.
+/// The most bytes in each of the site, the description and the URL of a masked address.
 pub const MAX_TEXT_BYTES: usize = 500;
-/// The most attempts to commit a change of masks. An attempt fails only because a concurrent change has succeeded.
+/// The most attempts to commit a change of masked addresses. An attempt fails only because a concurrent change has succeeded.
 const MAX_ATTEMPTS: usize = 100;
 
-/// The value of a [`Problem`]'s field name when an account has reached its limit of masks.
+/// The field name that a [`Problem`] carries when an account has reached its limit of masked addresses.
 pub const OVER_LIMIT: &str = "limit";
 
-/// A change of some settings of a mask. A field that is `None` stays as it is.
+/// A change of some settings of a masked address. A field that is `None` stays as it is.
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct MaskPatch {
-    /// Whether the mask accepts mail.
+    /// Whether the masked address accepts mail.
     pub state: Option<MaskState>,
     /// The web site that was given the masked address.
     pub site: Option<String>,
-    /// The owner's note on what the mask is for.
+    /// The owner's note on what the masked address is for.
     pub description: Option<String>,
-    /// A link to the mask's entry in a password manager.
+    /// A link to the masked address's entry in a password manager.
     pub url: Option<String>,
 }
 
@@ -98,7 +99,7 @@ fn validate_text(field: &str, text: &str) -> Result<String, Problem> {
     Ok(text.trim().to_owned())
 }
 
-/// Creates a mask, in the account's domain unless another domain is given.
+/// Creates a masked address, in the account's domain unless another domain is given.
 pub async fn add(
     context: &AdminContext,
     call: &Call,
@@ -110,7 +111,7 @@ pub async fn add(
     let &FoundAccount {
         tenant, id: owner, ..
     } = account;
-    // All nodes must know masks, because an older node would deliver a mask's mail to the catch-all.
+    // All nodes must support masked addresses, because an older node would deliver their mail to the domain's catch-all.
     crate::require_level(context, crate::SELF_SERVICE_FORMAT_LEVEL).await?;
     let directory = current_snapshot(context).await?;
     directory.require_allowed(tenant, SelfService::Masks)?;
@@ -145,7 +146,8 @@ pub async fn add(
         .map(|tier| tier.masks)
         .filter(|limit| *limit > 0)
         .unwrap_or(DEFAULT_LIMIT);
-    // Check the limit now, although the commit checks it again, so that a dry run reports it, too.
+    // Check the account's limit of masked addresses now, although the commit checks it again, so that a dry run reports the error,
+    // too.
     context
         .read(move |store| check_room(&store.snapshot(), tenant, owner, limit))
         .await?;
@@ -169,7 +171,7 @@ pub async fn add(
     change.make(context, work).await
 }
 
-/// The prefix of a new mask: the given prefix, or else the name of the site, or else `mail`.
+/// The prefix of a new masked address: the given prefix, or else the name of the site, or else `mail`.
 fn choose_prefix(given: Option<&str>, site: &str) -> Result<String, Problem> {
     if let Some(given) = given.filter(|given| !given.is_empty()) {
         if !is_prefix(given) {
@@ -235,14 +237,15 @@ fn prepare_creation(
     let made = MasksMade(before.as_ref().map_or(0, |made| made.0) + 1);
     let id = id(&mask.address);
     Ok(vec![
-        // The counter is written only if it is unchanged. So if two concurrent requests have both found room, only one succeeds.
+        // The account's count of masked addresses is written only if it is unchanged since it was read. So if two concurrent
+        // requests have both passed the limit check, only one succeeds.
         Save::new(&MASKS_MADE, tenant, &account.to_string(), &made)?.replacing(before.as_ref())?,
         Save::new(&MASK_OWNERS, tenant, &id, &MaskOwner(account))?.replacing::<MaskOwner>(None)?,
         Save::new(&MASKS, tenant, &record_name(account, &id), mask)?,
     ])
 }
 
-/// Reads one mask of an account by its [`id`], and fails if there is no such mask.
+/// Reads one masked address of an account by its [`id`], and fails if there is no such masked address.
 pub async fn require(context: &AdminContext, account: &FoundAccount, id: &str) -> Result<Mask, Problem> {
     let &FoundAccount {
         tenant, id: owner, ..
@@ -256,7 +259,7 @@ fn not_found() -> Problem {
     Problem::not_found("the account has no such masked address")
 }
 
-/// Changes the settings of a mask.
+/// Changes the settings of a masked address.
 pub async fn update(
     context: &AdminContext,
     call: &Call,
@@ -316,7 +319,7 @@ pub async fn update(
     change.make(context, work).await
 }
 
-/// Deletes a mask permanently. Its address is never given out again.
+/// Deletes a masked address permanently. Its address is never given out again.
 pub async fn delete(
     context: &AdminContext,
     call: &Call,

@@ -1,9 +1,9 @@
-//! Remembers the conversations of masked addresses, so that a reply from a mail client is sent from the mask. Mail clients do not
-//! say which delivery they answer.
+//! Remembers the conversations of masked (disposable) addresses, or "masks", so that a reply to mail for a mask is sent from that
+//! mask and does not reveal the real address. Mail clients do not say which delivered message they answer.
 //!
 //! A message is remembered by its Message-ID, by its subject together with the likely recipients of a reply, and by the meetings
-//! that it invites to. The sender chooses all of these, and can repeat them in mail to a guessed real address. So a record is only
-//! a [clue](MaskClues): submission compares the clue with the deliveries that the account has.
+//! that it invites to. The sender chooses all of these, and can repeat them in mail to a guessed real address. So a matching record
+//! is only a [clue](MaskClues), which submission checks against the messages that were really delivered to the account.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -23,15 +23,15 @@ use store::{
 
 use super::{digest, ids::HeaderIds, owner, parts::NamedInParts, record_name, subject::Subject, untagged};
 
-/// How long after a message a reply to it is still recognised as belonging to the mask.
+/// How long a message to or from a masked address is remembered, so that a reply to the message is sent from that address.
 const RECORD_RETENTION: Duration = Duration::from_hours(2 * 365 * 24);
 /// The most Message-IDs that are used from one header field, such as the earlier messages in References.
 const MAX_ANCESTORS: usize = 8;
-/// A subject is recorded together with each of up to this many addresses, and looked up with up to this many recipients.
+/// The most correspondents whose addresses are combined with a message's subject, both to record the message and to match a reply.
 const MAX_SUBJECT_PARTIES: usize = 4;
 /// The most addresses that are recorded as senders of a message without a Message-ID. These are usually Reply-To and From.
 const MAX_NAMELESS_PARTIES: usize = 2;
-/// The most addresses of participants in one stored record.
+/// The most addresses of correspondents that are stored in the record of one message.
 const MAX_PARTIES: usize = 400;
 
 /// The data that ties a message to its conversation: its Message-IDs, its subject, and the references in its MIME parts.
@@ -41,40 +41,41 @@ pub struct Conversation {
     parts: NamedInParts,
 }
 
-/// The records to store about one message to or from a mask.
+/// The records to store about one message to or from a masked address.
 #[derive(Clone)]
 pub struct ConversationRecords {
-    /// The names under which the record is stored: hashes of the Message-ID, the subject and the meeting UIDs. There is at least
-    /// one.
+    /// The store names under which copies of `record` are saved, so that a reply can be matched in several ways: hashes of the
+    /// Message-ID, the subject and the meeting UIDs. There is at least one name.
     names: Vec<String>,
     record: MaskedMessage,
 }
 
-/// The stored records that suggest that an outgoing message belongs to a conversation of one of the account's masks.
+/// Evidence that an outgoing message replies to mail of a masked (disposable) address, and so should be sent from that address.
 #[derive(Default)]
 #[non_exhaustive]
 pub struct MaskClues {
-    /// The records of the messages that the outgoing message answers directly.
+    /// The records of the masked-address mail that the outgoing message replies to directly, as by In-Reply-To.
     pub by_parent: Vec<MaskedMessage>,
-    /// Whether the account itself sent one of the messages in `by_parent` from its mask. If so, a copy of that message without a
-    /// recorded delivery is the account's sent copy.
+    /// Whether the outgoing message replies to a message (in `by_parent`) that the account itself sent from a masked address. If
+    /// so, a stored copy of that message that was never delivered to the account is the account's own sent copy.
     pub has_sent_parent: bool,
-    /// The mask at which the account was invited to the meeting that the outgoing message answers.
+    /// If the outgoing message answers a meeting invitation: the masked (disposable) address to which the invitation was sent.
     pub by_meeting: Option<EmailAddress>,
-    /// The mask of an earlier message that the References field names.
+    /// The masked (disposable) address that received or sent an earlier message which the outgoing message lists in References.
     pub by_ancestor: Option<EmailAddress>,
-    /// The mask of a message with the same subject, in which a recipient of the outgoing message, or that recipient's site, took
-    /// part.
+    /// The masked (disposable) address that received or sent an earlier message with the same subject as the outgoing message. The
+    /// earlier message counts only if it involved a recipient of the outgoing message, or the first recipient's web site.
     pub by_subject: Option<EmailAddress>,
-    /// A mask of the account that the text quotes as the recipient of a forwarded message.
+    /// If the outgoing message is an inline forward: the account's masked (disposable) address that appears in the quoted header of
+    /// the original.
     pub by_quote: Option<EmailAddress>,
-    /// The mask to which a recipient has sent mail without a regular Message-ID. A reply to such mail may have nothing else in
-    /// common with the original.
+    /// The masked (disposable) address to which a recipient of the outgoing message once sent mail without a well-formed
+    /// Message-ID. A reply to such mail may have nothing else in common with the original.
     pub by_recipient: Option<EmailAddress>,
 }
 
 impl MaskClues {
-    /// The mask of the strongest clue, if there is any.
+    /// The masked address from which the outgoing message should most likely be sent. `None` if there is no evidence for any.
     #[must_use]
     pub fn likeliest(&self) -> Option<&EmailAddress> {
         let by_parent = self.by_parent.first().map(|record| &record.mask);
@@ -87,12 +88,12 @@ impl MaskClues {
     }
 }
 
-/// Whether an account has ever made a mask. Does blocking I/O.
+/// Whether an account has ever made a masked address. Does blocking I/O.
 pub fn has_masks(view: &View, tenant: TenantId, account: AccountId) -> Result<bool, Problem> {
     Ok(saved(view, &MASKS_MADE, tenant, &account.to_string())?.is_some())
 }
 
-/// The mask at which an account was invited to a meeting. Does blocking I/O.
+/// The masked address at which an account was invited to a meeting. Does blocking I/O.
 pub fn mask_of_meeting(
     view: &View,
     tenant: TenantId,
@@ -157,8 +158,8 @@ impl Conversation {
         self.subject.topic() == other.subject.topic()
     }
 
-    /// Builds the records for a message that has arrived at a mask. `parties` are the addresses that a reply may go to, the
-    /// likeliest first.
+    /// Builds the records by which a later reply is matched to this message, which has arrived at the masked address `mask`.
+    /// `parties` are the addresses that a reply may go to, the likeliest first.
     #[must_use]
     pub fn records(
         &self,
@@ -200,7 +201,8 @@ impl Conversation {
         ConversationRecords { names, record }
     }
 
-    /// Builds the records for a message that is sent from a mask, including a record that marks the message as the account's own.
+    /// Builds the records by which a later reply is matched to this message, which is sent from the masked address `mask`. One more
+    /// record says that the account itself sent the message.
     #[must_use]
     pub fn sent_records(
         &self,
@@ -214,8 +216,8 @@ impl Conversation {
         records
     }
 
-    /// The mask from which the account sent this very message, if any. The header cannot tell, because the sent copy may name the
-    /// real address. Does blocking I/O.
+    /// The masked address from which the account sent this message, if any. The header cannot tell, because the copy in the Sent
+    /// folder may name the real address. Does blocking I/O.
     pub fn sent_from(
         &self,
         view: &View,
@@ -234,7 +236,8 @@ impl Conversation {
         Ok(record.map(|record| record.mask))
     }
 
-    /// The mask of the strongest [clue](Self::clues) for this message. Kept for compatibility. Does blocking I/O.
+    /// The masked address from which this outgoing message should most likely be sent, according to [`Self::clues`]. Kept for
+    /// compatibility. Does blocking I/O.
     pub fn mask(
         &self,
         view: &View,
@@ -248,7 +251,8 @@ impl Conversation {
             .cloned())
     }
 
-    /// Looks up the account's stored records that match this outgoing message. Does blocking I/O.
+    /// Looks up the evidence that this outgoing message replies to mail of one of the account's masked addresses. Does blocking
+    /// I/O.
     pub fn clues(
         &self,
         view: &View,
@@ -298,8 +302,9 @@ impl Conversation {
         Ok(clues)
     }
 
-    /// Whether this message answers mail that named one of the owner's real addresses besides the mask. `originals` are the queue
-    /// ids of the answered mail, as far as they are known. Does blocking I/O.
+    /// Whether this message replies to mail for a masked address that also contained one of the owner's real addresses, which may
+    /// be the sender's guess at who the owner is. `originals` are the queue ids of the answered mail, as far as they are known.
+    /// Does blocking I/O.
     pub fn answers_guess(
         &self,
         view: &View,
@@ -341,8 +346,8 @@ impl Conversation {
         ids.iter().map(Vec::as_slice).collect()
     }
 
-    /// The record names for the subject combined with each party, and with the web site of the first party. The site counts because
-    /// a reply to `noreply@` often goes to `support@`.
+    /// The store names under which a message is found by its subject: one hash of the subject with each correspondent in `parties`,
+    /// and one with the first correspondent's web site. The site counts because a reply to `noreply@` often goes to `support@`.
     fn subject_names(&self, parties: &[EmailAddress]) -> Vec<String> {
         let mut keys = Vec::from_iter(
             parties
@@ -359,7 +364,7 @@ impl Conversation {
         let topic = self.subject.topic();
         let mut names = Vec::new();
         for key in keys {
-            // The space keeps this name from colliding with the name of a Message-ID, which never contains a space.
+            // The space keeps this hash from colliding with the hash of a Message-ID, because a Message-ID never contains a space.
             let name = digest(format!("{key} {topic}").as_bytes());
             if !names.contains(&name) {
                 names.push(name);
@@ -374,7 +379,7 @@ fn meeting_name(uid: &str) -> String {
     digest(format!("meeting {}", uid.trim().replace('\\', "")).as_bytes())
 }
 
-/// The name of the record which says that an address has sent mail to a mask without a Message-ID.
+/// The name of the record which says that `party` has sent a message without a Message-ID to a masked address.
 fn sender_without_id_name(party: &EmailAddress) -> String {
     digest(format!("nameless {}", party.lookup_key()).as_bytes())
 }
@@ -389,8 +394,8 @@ fn guess_name(name: &str) -> String {
 }
 
 impl ConversationRecords {
-    /// Adds records which say that the message contains one of the owner's real addresses. This must be stored, because the message
-    /// may be deleted before it is answered.
+    /// Adds records which say that this message to a masked address contains one of the owner's real addresses. That fact must be
+    /// stored, because the message may be deleted before it is answered.
     pub(super) fn note_guess(&mut self) {
         let by_queue_id = digest(self.record.message.as_bytes());
         let guesses = Vec::from_iter(
@@ -414,8 +419,8 @@ impl ConversationRecords {
             let name = record_name(account, name);
             let mut record = self.record.clone();
 
-            // An existing record keeps its mask and its parties. A later message must not remove or change the mask that a reply to
-            // the earlier message gets.
+            // If a record with this name exists, keep its masked address and its correspondents. Otherwise a later message could
+            // change the address from which a reply to the earlier message is sent.
             match saved(view, &MASKED_MESSAGES, tenant, &name)? {
                 Some(earlier) if earlier.message == record.message => return Ok(None),
                 Some(earlier) if earlier.mask.lookup_key() != record.mask.lookup_key() => continue,

@@ -13,7 +13,8 @@ pub(super) struct HeaderIds {
     pub(super) parents: Vec<Vec<u8>>,
     /// The ids in References, the oldest first.
     pub(super) references: Vec<Vec<u8>>,
-    /// Whether a Message-ID is in angle brackets and printable. If none is, a reply may lack In-Reply-To.
+    /// Whether the message has a well-formed Message-ID: printable, and in angle brackets. Without one, a reply may lack
+    /// In-Reply-To.
     pub(super) has_regular_id: bool,
 }
 
@@ -53,7 +54,8 @@ fn parse_ids(value: &[u8]) -> Vec<Vec<u8>> {
         value = decoded.as_bytes();
     }
 
-    // A mail client may append the id of the original as it found it, without angle brackets.
+    // Also accept a last id without angle brackets: a mail client may copy the Message-ID of the answered message just as it found
+    // it.
     let end = value
         .iter()
         .rposition(|byte| *byte == b'>')

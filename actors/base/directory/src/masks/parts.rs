@@ -9,12 +9,13 @@ use message::{
 };
 use search::{decode, html_to_text};
 
-/// The most meetings, original messages and quoted masks that are collected from one message; the limit applies to each kind.
+/// The most meetings, original messages and quoted masked addresses that are collected from one message; the limit applies to each
+/// kind.
 const MAX_NAMED: usize = 100;
 /// The most characters in the label of a quoted header line, such as `To` or `Destinataire`.
 const MAX_LABEL_CHARACTERS: usize = 16;
 
-/// The other messages, meetings and masks that the MIME parts of a message refer to.
+/// The other messages, meetings and masked addresses that the MIME parts of a message refer to.
 #[derive(Clone, Default)]
 pub(super) struct NamedInParts {
     /// The Message-IDs of attached messages, and of the message that a read receipt acknowledges.
@@ -23,7 +24,7 @@ pub(super) struct NamedInParts {
     pub(super) meetings: Vec<String>,
     /// Whether a calendar part is an attendee's answer: REPLY, REFRESH or COUNTER. RFC 5546 §3.2.3, §3.2.6, §3.2.7
     pub(super) answers_meeting: bool,
-    /// The masks in text lines such as `To: …`, which an inline forward quotes from the header of the original.
+    /// The masked addresses in body lines such as `To: …`, which an inline forward quotes from the header of the original.
     pub(super) quoted_masks: Vec<EmailAddress>,
 }
 
@@ -66,8 +67,9 @@ impl NamedInParts {
         }
     }
 
-    /// Collects the masks in a quoted header. An inline forward quotes the original's header as consecutive labelled lines, with
-    /// the author's address before the recipient's. A single line such as `Login: …` is the user's own text, and is ignored.
+    /// Collects the masked addresses in a quoted header. An inline forward quotes the original's header as consecutive labelled
+    /// lines, with the author's address before the recipient's. A single line such as `Login: …` is the user's own text, and is
+    /// ignored.
     fn read_text(&mut self, text: &str) {
         let unfolded = text.replace('\r', "").replace("\n\t", " ").replace("\n ", " ");
         let mut follows_author = false;

@@ -9,15 +9,16 @@ use super::{find, id, owner};
 use crate::{Directory, Resolution};
 
 impl Directory {
-    /// Finds where mail for a mask in this tenant goes. A blocked mask resolves as unknown, so that a sender cannot tell that
-    /// somebody owns it.
+    /// Finds where mail for a masked address in this tenant goes. A blocked address resolves as unknown, so that a sender cannot
+    /// tell that somebody owns it.
     pub async fn resolve_mask(
         &self,
         node: &Node,
         tenant: TenantId,
         mask: &EmailAddress,
     ) -> Result<Resolution, Problem> {
-        // Catch up first, because another node may have created or blocked the mask a moment ago.
+        // Wait for the latest changes of the cluster first, because another node may have created or blocked the masked address a
+        // moment ago.
         self.catch_up().await?;
 
         self.snapshot().require_loaded(tenant)?;
@@ -29,7 +30,7 @@ impl Directory {
         })
     }
 
-    /// Whether an address is a mask of which the account is the [`owner`].
+    /// Whether an address is a masked address of which the account is the [`owner`].
     pub async fn owns_mask(
         &self,
         node: &Node,

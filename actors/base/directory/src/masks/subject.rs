@@ -6,7 +6,7 @@ use search::decode::header_value;
 const MAX_REPLY_PREFIX_CHARACTERS: usize = 4;
 /// The most characters in most other prefixes of replies and forwards, such as `Doorst` and `Пересл`.
 const MAX_PREFIX_CHARACTERS: usize = 6;
-/// The known prefixes of replies and receipts that are too long to be recognised by their length.
+/// The known prefixes in the subjects of replies and read receipts that are too long to be recognised by their length.
 const LONG_PREFIXES: [&str; 10] = [
     "accepted",
     "antwort",
@@ -56,8 +56,8 @@ impl Subject {
         })
     }
 
-    /// Whether the subject is empty or has a short reply prefix. A mail client may have made such a subject up, for a reply to a
-    /// message whose own subject it could not use.
+    /// Whether a mail client may have generated this whole subject, for a reply to a message whose own subject it could not use.
+    /// True if the subject is empty or has a short reply prefix such as `Re:`.
     pub(super) fn may_be_made_up(&self) -> bool {
         match self.first_prefix() {
             Some("fw" | "fwd") => false,

@@ -53,8 +53,9 @@ pub struct IndexedCredential {
 #[derive(Default)]
 struct Uses {
     any: AtomicU64,
-    /// `role_at` and `role_proved` are the two fields of a [`RoleUse`]. `role_proved` is written first and read last, so that a use
-    /// is never paired with an earlier authentication than its own.
+    /// When a session last used its administrative role (`role_at`), and when its user had authenticated before that use
+    /// (`role_proved`): the two fields of a [`RoleUse`]. `role_proved` is written first and read last, so that a concurrent reader
+    /// never pairs a use with an older authentication.
     role_at: AtomicU64,
     role_proved: AtomicU64,
 }

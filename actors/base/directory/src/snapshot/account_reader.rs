@@ -25,7 +25,8 @@ pub(super) struct AccountReader<'scope, 'env> {
     /// The store from which worker threads take their own views. If `None`, no threads are started.
     store: Option<&'env Store>,
     unread: UnreadAccounts,
-    /// The running worker threads, oldest first. A thread whose view has failed returns its batch unread.
+    /// The running worker threads, oldest first. If a thread's database read fails, the thread returns its batch of accounts as the
+    /// error.
     threads: VecDeque<ScopedJoinHandle<'scope, Result<LoadedAccounts, UnreadAccounts>>>,
 }
 
@@ -76,8 +77,8 @@ impl<'scope, 'env> AccountReader<'scope, 'env> {
         accounts
     }
 
-    /// Waits for the oldest thread. If its view has failed, reads its batch with the caller's view, whose failure the caller
-    /// notices.
+    /// Waits for the oldest worker thread, and returns its accounts. If the thread's database read failed, reads the batch again
+    /// through the caller's store view, so that the caller notices a repeated failure.
     fn join_oldest(&mut self) -> LoadedAccounts {
         match self.threads.pop_front().map(ScopedJoinHandle::join) {
             Some(Ok(Ok(accounts))) => accounts,

@@ -23,7 +23,8 @@ use crate::masks::{self, conversations::Conversation};
 const MAX_HEADER_ADDRESSES: usize = 200;
 
 impl DirectorySnapshot {
-    /// The recipient to record in a message that is delivered to this queue recipient. Does not apply to fetched mail.
+    /// The recipient address to record in a message when it is delivered to `recipient`, from which the sender of a reply is later
+    /// chosen. Does not apply to mail that is fetched from another provider.
     pub fn delivered_to(&self, recipient: &SpoolRecipient) -> DeliveredTo {
         if let Some(mask) = self.mask_of(&recipient.address) {
             return DeliveredTo::Mask(mask);
@@ -115,8 +116,9 @@ impl DirectorySnapshot {
         sender.ok_or_else(|| Problem::not_found("the account was deleted"))
     }
 
-    /// Whether a user answers from the address that a message was delivered to. The right to send as a whole domain is meant for
-    /// the domain's catch-all. That right must not make the user answer as a mailing list, or as the alias for all staff.
+    /// Whether a user's reply is sent from `address`, to which the original was delivered. The right to send as any address of a
+    /// domain is not always enough: that right is meant for catch-all mail, and must not make the user reply as a mailing list or
+    /// as the alias for all staff.
     fn answers_as(&self, user: AccountId, address: &EmailAddress) -> bool {
         let Some(account) = self
             .accounts

@@ -70,8 +70,8 @@ impl DirectorySnapshot {
             && self.groups_of(account).contains(&group)
     }
 
-    /// Adds the receivers of an account's mail to `accounts` and `guests`. A person receives their own mail. A group's mail goes to
-    /// the group's mailbox, to its members and guests, or to both.
+    /// Adds the receivers of an account's mail to `accounts`, and external group members (those without an account) to `guests`. A
+    /// person receives their own mail. A group's mail goes to the group's mailbox, to its members, or to both.
     pub(super) fn add_receivers(
         &self,
         first: AccountId,
@@ -86,7 +86,8 @@ impl DirectorySnapshot {
                 accounts.push(account);
                 continue;
             };
-            // A group that refuses mail for its own address still passes on the mail of the groups that contain it.
+            // A group's setting to refuse mail applies only to mail addressed to that group. Mail for an enclosing group still
+            // reaches the nested group's members.
             let is_refused = group.mail == GroupMail::Refused && account == first;
             if is_refused || !visited.insert(account) {
                 continue;

@@ -34,8 +34,8 @@ use super::DirectorySnapshot;
 /// the whole tenant is loaded.
 const MAX_ADDRESSES: usize = 64;
 
-/// How many lookups are remembered for one tenant. At this limit all are forgotten, because remote senders can name any number of
-/// addresses.
+/// The most on-demand lookups that are remembered as done for a tenant that is still loading. At this limit all are forgotten,
+/// because remote senders can name any number of addresses.
 const MAX_REMEMBERED_LOOKUPS: usize = 100_000;
 
 /// A few records that are read on demand, before the loader reaches them.
@@ -43,9 +43,10 @@ const MAX_REMEMBERED_LOOKUPS: usize = 100_000;
 pub(crate) enum Lookup {
     /// The tenant's plan, and its rules about senders, second factors and sessions.
     Tenant,
-    /// The record of an address, by its lookup key.
+    /// The record of the account, alias or list that has this normalised address.
     Address(String),
-    /// An account with its role, access epoch, second factor, passkeys, restrictions and sender rules.
+    /// An account with its role, second factor, passkeys, restrictions, sender rules, and the epoch number that `account secure`
+    /// changes.
     Account(AccountId),
     /// The groups of an account, and the owners of the mailboxes that are shared with the account.
     Sharers(AccountId),
@@ -57,7 +58,7 @@ pub(crate) enum Lookup {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Certainty {
     Certain,
-    /// The answer needs this lookup in this tenant. Make the lookup, and then ask again.
+    /// The answer needs records of this tenant that are not loaded yet. Read them with this [`Lookup`], and then ask again.
     Needs(TenantId, Lookup),
     NeedsWholeTenant,
 }
@@ -100,7 +101,7 @@ impl DirectorySnapshot {
         Ok(())
     }
 
-    /// Checks that the tenant of a lookup key or a normalised login name is loaded. A name outside the local domains passes.
+    /// Checks that the tenant of a normalised address or login name is loaded. A name outside the local domains passes.
     ///
     /// # Errors
     /// Fails with the temporary error [`still_loading`] if the tenant is not loaded.
@@ -124,7 +125,8 @@ impl DirectorySnapshot {
             .filter(|tenant| !self.is_current(*tenant))
     }
 
-    /// Marks a tenant as needing to be read again, and forgets its earlier lookups. Its records stay, so that open sessions go on.
+    /// Marks a tenant as needing to be loaded again, and forgets which of its records were read on demand. Its records stay in the
+    /// snapshot, so that open sessions go on.
     pub(crate) fn mark_incomplete(&mut self, tenant: TenantId) {
         if self.is_current(tenant) && self.tenants.contains_key(&tenant) {
             self.refreshing.insert_mut(tenant);
@@ -132,8 +134,8 @@ impl DirectorySnapshot {
         self.incomplete.insert_mut(tenant, HashTrieSetSync::default());
     }
 
-    /// The lookup to make next: that of the tenant's own records first, and then `lookup`. `None` if both were made, or the tenant
-    /// is current.
+    /// The records that must be read next in a tenant that is still loading: first the tenant's plan and rules, and then `lookup`.
+    /// `None` if both have been read, or the tenant is loaded and up to date.
     fn missing_lookup(&self, tenant: TenantId, lookup: Lookup) -> Option<Certainty> {
         let made = self.incomplete.get(&tenant)?;
         let lacking = [Lookup::Tenant, lookup]
@@ -243,8 +245,8 @@ impl DirectorySnapshot {
         Certainty::NeedsWholeTenant
     }
 
-    /// The owner of an address, or else the lookup that is still needed. An address with a tag may have an owner of its own, so
-    /// each longer form must have been looked up before a shorter form counts.
+    /// The account, alias or list that has an address, or else the records that must be read first to know. `a+b@` may exist
+    /// separately from `a@`, so the tagged form must have been looked up before the untagged form counts.
     fn certain_owner(&self, tenant: TenantId, address: &EmailAddress) -> Result<&AddressOwner, Certainty> {
         for form in [address.clone()].into_iter().chain(self.without_tags(address)) {
             let key = form.lookup_key();

@@ -35,7 +35,8 @@ pub(crate) enum Edit {
 pub(super) struct Indexes {
     tenants: HashTrieMapSync<TenantId, TenantIndex>,
     references: References,
-    /// The ids of tokens and sessions, each paired with every set that the credential belongs to.
+    /// The index of tokens and sessions: pairs of a category, such as "created by this account", and the id of a credential in that
+    /// category.
     credentials: SortedSet<(CredentialSet, String)>,
     pub(super) visits: Visits,
 }
@@ -50,7 +51,8 @@ struct TenantIndex {
     sets: SortedSet<(AccountSet, AccountId)>,
     /// The accounts from SCIM, by the hash of each name by which a SCIM client may ask for them.
     scim_names: SortedSet<(u64, AccountId)>,
-    /// The XOR of one hash per account, so that the digest does not depend on the order of changes.
+    /// A digest of the tenant's accounts. It is the XOR of one hash per account, so that it does not depend on the order of
+    /// changes.
     digest: [u8; 16],
 }
 

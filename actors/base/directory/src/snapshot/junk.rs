@@ -23,8 +23,8 @@ impl DirectorySnapshot {
         if screening.quarantine.is_some() {
             return None;
         }
-        // A sender on the allowlist overrides only the spam signals, not the checks above, because a return path does not prove the
-        // author.
+        // A sender on the allowlist overrides only the spam signals, not failed sender authentication. The allowlist is matched
+        // against the return path, which does not prove who wrote the message.
         if let ReversePath::Address(sender) = sender
             && screening.is_sender_proven
             && self.sender_verdict(tenant, None, sender) == Some(SenderVerdict::Allow)

@@ -174,8 +174,8 @@ impl DirectorySnapshot {
                 domain.map(|(tenant, domain)| DirectoryRecord::Domain(tenant, domain))
             }
             Change::Address(tenant, address) => {
-                // Ask the tenant's own records first, because the main shard may have lost the record that maps the domain to its
-                // tenant.
+                // Look in the tenant's own records first. The server-wide lookup needs the record that maps the domain to its
+                // tenant, which the main database (shard) may have lost.
                 let found = match directory::address(view, *tenant, &address.lookup_key())? {
                     Some(record) => Some((*tenant, record)),
                     None => directory::find_address(view, address)?,
@@ -216,7 +216,8 @@ impl DirectorySnapshot {
                 };
                 Arc::make_mut(&mut self.tenants).insert(id, tenant);
             }
-            // The name of a domain is read before the domain's full record, and stands in for that record if it is unreadable.
+            // A record with only the name of a domain. It is read before the domain's full record, and keeps the domain known if
+            // the full record is unreadable.
             DirectoryRecord::DomainName(tenant, name) => {
                 self.insert_domain(tenant, name, None);
             }

@@ -32,8 +32,8 @@ pub enum SenderRight {
 }
 
 impl LocalUsers<'_> {
-    /// The login of the Unix user with this uid and [sender address](Self::sender). A user without an account gets an id that no
-    /// account has. So that user has separate rate limits, and nobody else's rights.
+    /// The login of the Unix user with this uid and [sender address](Self::sender). A Unix user without a mail account gets an
+    /// account id that no real account has, and so has separate rate limits and no account's rights.
     #[must_use]
     pub fn login(&self, uid: u32, address: &EmailAddress) -> Login {
         let name = address.lookup_key();
@@ -191,8 +191,8 @@ impl LocalUsers<'_> {
         }
     }
 
-    /// Whether an address has an owner, or is a spelling of some account's identity. While a part of the directory is unreadable,
-    /// every address counts as taken, because its owner may be in that part.
+    /// Whether an address belongs to an account, alias or list, or is a variant of an address that some account may send as. While
+    /// a part of the directory is unreadable, every address counts as taken, because its owner may be in that part.
     fn is_taken(&self, address: &EmailAddress) -> bool {
         let directory = self.directory;
         let mut keys = Vec::new();

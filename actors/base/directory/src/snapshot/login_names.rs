@@ -85,7 +85,7 @@ impl DirectorySnapshot {
 
     fn account_of_additional_name(&self, name: &LoginName) -> Option<AccountId> {
         let owner = self.login_name_owner(name.given())?;
-        // If the name looks like an address, another tenant may have added its domain after the name was created.
+        // A login name that looks like an address stops working if another tenant has since added the domain of that address.
         let is_of_other_tenant = self
             .tenant_of_name(name.given())
             .is_some_and(|tenant| tenant != owner.tenant);

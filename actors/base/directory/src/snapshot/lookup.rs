@@ -49,8 +49,8 @@ impl DirectorySnapshot {
         [base.clone()].into_iter().chain(shorter).collect()
     }
 
-    /// Whether mail for `spelling` reaches the present or future owner of `address`. That is so if both are equal, or if `spelling`
-    /// differs by a tag or an alias domain and has no owner of its own.
+    /// Whether mail for `spelling` is delivered to whoever has, or will have, `address`. True if the two are equal, or if
+    /// `spelling` is `address` with a `+tag` or in an alias domain, and is not itself an account, alias or list.
     pub(crate) fn stands_for(&self, spelling: &EmailAddress, address: &EmailAddress) -> bool {
         let main = spelling.domain().name().and_then(|name| self.main_domain(name));
         if spelling.domain() != address.domain() && main != address.domain().name() {
@@ -87,8 +87,8 @@ impl DirectorySnapshot {
                 .is_some_and(|in_main_domain| self.find_untagged(&in_main_domain).is_some())
     }
 
-    /// The lookup keys of the aliases and groups that have a target or guest which resolves to `address`. Only the tenant of the
-    /// address is considered.
+    /// The normalised addresses of the aliases and groups that have a target or an external member which resolves to `address`.
+    /// Only the tenant of the address is considered.
     pub(crate) fn aliases_and_groups_leading_to(&self, address: &EmailAddress) -> Vec<&str> {
         let candidates = self.candidate_aliases_and_groups(address).into_iter();
         let keys = candidates.filter(|key| match self.addresses.get(*key) {

@@ -10,11 +10,12 @@ use store::{read::fetching::connected_accounts, store::Store};
 use super::{DirectorySnapshot, Resolution};
 use crate::masks;
 
-/// Recognises the real addresses of the accounts behind a mask: the mask's owner, and a delegate who writes for the owner.
+/// Recognises the real addresses that must be hidden in mail from a masked address: those of the masked address's owner, and of a
+/// delegate who writes for the owner.
 struct AddressesBehindMask {
     // `AssertUnwindSafe` is correct for the snapshot and the store, because both are only read.
     directory: AssertUnwindSafe<Arc<DirectorySnapshot>>,
-    /// The store, in which masks are looked up. If `None`, the accounts' other masks are not recognised.
+    /// The store, in which the accounts' other masked addresses are looked up. If `None`, those addresses are not recognised.
     store: AssertUnwindSafe<Option<Store>>,
     accounts: Vec<AccountId>,
 }
@@ -29,8 +30,8 @@ impl OwnAddresses for AddressesBehindMask {
             return match masks::owner(&store.snapshot(), tenant, address) {
                 Ok(Some(owner)) if self.accounts.contains(&owner) => Ownership::Named,
                 Ok(_) => Ownership::Foreign,
-                // If the store cannot be read, treat the mask as the owner's. Hiding somebody else's mask does less harm than
-                // revealing the owner's.
+                // If the store cannot be read, assume that this masked address belongs to the sender, so that it is hidden. Hiding
+                // somebody else's masked address does less harm than revealing the sender's.
                 Err(_) => Ownership::Named,
             };
         }
@@ -46,8 +47,8 @@ impl OwnAddresses for AddressesBehindMask {
 }
 
 impl DirectorySnapshot {
-    /// The tenant in which to look up an address that has the form of a mask. `None` for any other address. An account or alias
-    /// whose address had that form before the form was reserved is not a mask.
+    /// If an address has the form of a masked (disposable) address, the tenant in whose records to look it up. `None` for any other
+    /// address, and for an account or alias whose address had that form before the form was reserved.
     pub fn tenant_of_mask(&self, address: &EmailAddress) -> Option<TenantId> {
         if !message::mask::has_form(address) || self.find_untagged(address).is_some() {
             return None;
@@ -55,20 +56,21 @@ impl DirectorySnapshot {
         self.tenant_of_domain(address.domain().name()?)
     }
 
-    /// The address without its tag, if the address is in a local domain and has the form of a mask.
+    /// The address without its tag, if the address is in a local domain and has the form of a masked address.
     pub fn mask_of(&self, address: &EmailAddress) -> Option<EmailAddress> {
         self.tenant_of_mask(address)?;
         message::mask::untagged(address)
     }
 
-    /// Like [`Self::masking_in`], but does not hide other masks or connected accounts, which only the store knows. Kept for
-    /// compatibility.
+    /// Like [`Self::masking_in`], but does not hide other masked addresses or connected accounts, which only the store knows. Kept
+    /// for compatibility.
     pub fn masking(&self, mask: &EmailAddress, accounts: &[AccountId]) -> Masking {
         Arc::new(self.clone()).masking_with(None, mask, accounts)
     }
 
-    /// Builds a [`Masking`] that replaces by `mask` every address whose mail reaches one of `accounts`: by delivery, through
-    /// another mask, or by being fetched from a connected account. Both this call and the use of its result do blocking I/O.
+    /// Builds a [`Masking`], which hides the real addresses of `accounts` in outgoing mail by replacing them with the masked
+    /// address `mask`. It hides every address whose mail reaches one of the accounts: by delivery, through another masked address,
+    /// or by being fetched from another provider. Both this call and the use of its result do blocking I/O.
     ///
     /// # Errors
     /// Fails if the store cannot be read.
@@ -103,7 +105,7 @@ impl DirectorySnapshot {
         })
     }
 
-    /// Finds where mail goes for a mask that belongs to the account `owner`.
+    /// Finds where mail goes for a masked address that belongs to the account `owner`.
     pub(crate) fn resolve_mask(&self, tenant: TenantId, mask: &EmailAddress, owner: AccountId) -> Resolution {
         let mut accounts = Vec::new();
         if self.accounts.contains_key(&owner) {

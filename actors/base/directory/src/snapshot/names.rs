@@ -7,11 +7,12 @@ use unicode_security::skeleton;
 
 use super::DirectorySnapshot;
 
-/// A hash of a full name. Names have the same shape if they differ only in case, accents, letters that look alike (UTS 39),
-/// punctuation or the order of words.
+/// A hash of a normalised full name. Two names have the same hash if they differ only in case, accents, letters that look alike
+/// (UTS 39), punctuation or the order of words.
 pub(super) type Shape = [u8; 16];
 
-/// Computes the [`Shape`] of a full name. `None` for a single word, because many people are called Anna or Support.
+/// Hashes a full name so that names which look alike get the same hash. `None` for a single word, because many people are called
+/// Anna or Support.
 fn shape(name: &str) -> Option<Shape> {
     let is_shown = |letter: &char| !matches!(letter, '\u{300}'..='\u{36f}' | '\u{200b}'..='\u{200d}');
     let letters = String::from_iter(skeleton(&name.to_lowercase()).filter(is_shown)).to_lowercase();

@@ -11,7 +11,7 @@ const MAX_TENANT_HOPS: usize = 2;
 
 impl DirectorySnapshot {
     /// Whether mail for an address reaches this account and no other. Targets on other servers are ignored, because they usually
-    /// belong to the same person. Masks are [`Ownership::Foreign`] here, because only the store knows their owners.
+    /// belong to the same person. Masked addresses are [`Ownership::Foreign`] here, because only the store knows their owners.
     pub fn ownership(&self, account: AccountId, address: &EmailAddress) -> Ownership {
         // Check the account's main address first: if the account refuses mail, that address would resolve to nobody.
         let is_main = self

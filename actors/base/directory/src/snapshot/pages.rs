@@ -56,8 +56,8 @@ impl TenantCursor {
         }
     }
 
-    /// The changes that remove deleted records: those that the snapshot had before, whose keys are in the range of this page, but
-    /// which the page lacks.
+    /// Finds the records that were deleted from the store: those that the snapshot had before, that are in this page's key range,
+    /// and that the page lacks. Returns the changes that remove them from the snapshot.
     fn missing_from(&self, page: &DirectoryPage, after: &[u8]) -> Vec<Change> {
         let first = self.earlier.partition_point(|key| key.bytes.as_slice() <= after);
         let mut missing = Vec::new();
@@ -108,8 +108,9 @@ impl DirectorySnapshot {
         cursors
     }
 
-    /// Finds tenants whose name records the main shard has lost, but whose data another shard still has. Searching the gaps between
-    /// the known tenant ids takes one query per tenant, whereas listing the tenants would take several.
+    /// Finds tenants whose name record the main database (shard) has lost, but whose data another shard still has. Only the gaps
+    /// between the known tenant ids are searched, which takes one query per tenant. Listing all tenants would take several queries
+    /// per tenant.
     fn find_unnamed_tenants(&mut self, store: &Store) {
         let view = store.snapshot().skip_unavailable();
         let known = Vec::from_iter(self.tenants.keys().map(|tenant| tenant.get()));
@@ -218,7 +219,7 @@ impl DirectorySnapshot {
     }
 
     /// Removes the roles and second factors whose account is not in the snapshot. An interrupted load leaves such entries behind.
-    /// Their tenant is unknown, so no page could remove them.
+    /// Loading a tenant again would not remove them, because their tenant is unknown.
     fn forget_access_without_account(&mut self) {
         let before = self.access.clone();
         for account in before.roles.keys().chain(before.second_factors.iter()) {

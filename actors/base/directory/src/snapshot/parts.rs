@@ -7,8 +7,8 @@
 use message::{EmailAddress, LocalPart};
 use store::record::spool::{MAX_RECIPIENTS, Route};
 
-/// The average number of recipients in a part. It is half the limit of a message, because the hash does not divide the recipients
-/// evenly.
+/// A large alias or group is split into parts, each of which gets its own copy of a message. This is the average number of
+/// recipients in a part: half the limit for one message, because the hash does not divide the recipients evenly.
 const AVERAGE_PART_RECIPIENTS: usize = MAX_RECIPIENTS / 2;
 
 /// One part of the recipients of a large alias or group: part `number` of `count`, starting at 1.
@@ -19,7 +19,8 @@ pub(super) struct Part {
 }
 
 impl Part {
-    /// The addresses of all parts for an address with this many recipients. `None` if the local part would become too long.
+    /// Splits an alias or group with this many recipients into parts, and returns the address of each, such as
+    /// `staff+part-3-of-7@example.org`. `None` if the local part would become too long.
     pub(super) fn addresses(whole: &EmailAddress, recipients: usize) -> Option<Vec<EmailAddress>> {
         let count = recipients.div_ceil(AVERAGE_PART_RECIPIENTS);
         let address = |number| {
@@ -31,7 +32,8 @@ impl Part {
         (1..=count).map(address).collect()
     }
 
-    /// Parses the address of a part into the original address and the part. `None` for any other address.
+    /// Parses an address such as `staff+part-3-of-7@example.org` into `staff@example.org` and the part 3 of 7. `None` for any other
+    /// address.
     pub(super) fn of(address: &EmailAddress) -> Option<(EmailAddress, Self)> {
         let (local, numbers) = address.local().as_str().rsplit_once("+part-")?;
         let (number, count) = numbers.split_once("-of-")?;
@@ -44,7 +46,7 @@ impl Part {
             .then_some((with_local(address, local)?, part))
     }
 
-    /// Keeps only the routes whose recipients belong to this part.
+    /// Keeps only the routes of the recipients that the hash assigns to this part of a large alias or group.
     pub(super) fn select(self, routes: &mut Vec<(EmailAddress, Route)>) {
         routes.retain(|(address, route)| {
             let hash = match route {

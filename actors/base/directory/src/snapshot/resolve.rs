@@ -54,7 +54,8 @@ struct Expansion {
     others: Routes,
     /// Addresses that are still to be looked up.
     next: Vec<EmailAddress>,
-    /// Set when expanding mail for root. An address then leads nowhere unless it has an owner or is on another server.
+    /// Whether catch-alls are ignored, as they are for mail to root. An address then gets the mail only if it is an account, alias
+    /// or list, or is on another server.
     skips_catch_alls: bool,
 }
 
@@ -91,8 +92,8 @@ impl DirectorySnapshot {
         }
     }
 
-    /// Whether an address may lead to many recipients, and so may have part addresses. For a person or a mailing list, `+part-…` is
-    /// an ordinary tag.
+    /// Whether an address may have so many recipients that it is split into addresses such as `staff+part-1-of-3@example.org`. For
+    /// a person or a mailing list, `+part-…` is an ordinary tag.
     fn may_have_parts(&self, address: &EmailAddress) -> bool {
         match self.find_untagged(address) {
             Some((_, AddressOwner::Account(account))) => self.group(*account).is_some(),
@@ -124,7 +125,8 @@ impl DirectorySnapshot {
             (None, None) => Resolution::Foreign,
         };
 
-        // The postmaster must exist (RFC 5321 §4.5.1). And an address is not refused permanently while its tenant may lack changes.
+        // Two exceptions follow. Mail for the postmaster must be accepted (RFC 5321 §4.5.1). And an unknown address gets only a
+        // temporary error while the snapshot may lack recent changes of its tenant.
         let is_ours = domain.is_some() || self.hostname.as_ref() == Some(name);
         match found {
             Resolution::Unknown | Resolution::Refused | Resolution::Foreign
@@ -221,14 +223,15 @@ impl DirectorySnapshot {
         first_depth: usize,
     ) -> Resolution {
         let mut level = std::mem::take(&mut found.next);
-        // The step from an alias domain to its main domain takes one level, but does not count as following an alias.
+        // Mapping an address from an alias domain to its main domain takes one level of the search, but does not count as following
+        // an alias.
         let is_via_alias_domain =
             self.in_main_domain(address).is_some() && self.find_untagged(address).is_none();
 
         for depth in first_depth..=MAX_ALIAS_DEPTH {
             for address in &level {
-                // An alias such as `logcheck` whose target is root must not end in a catch-all. An address that was only mapped
-                // from an alias domain is not such a target.
+                // If an alias such as `logcheck` points to root, its mail must go to root's receivers and not to a catch-all. This
+                // applies only to alias targets, not to an address that was merely mapped from an alias domain.
                 let is_target = depth > usize::from(is_via_alias_domain) && !found.skips_catch_alls;
                 if is_target && let Some(root) = self.root_instead_of_catch_all(address) {
                     found.others.push(self.route_to_root(&root));
@@ -238,8 +241,8 @@ impl DirectorySnapshot {
                 let elsewhere = self.follow(tenant, address, &mut found);
                 match elsewhere {
                     Some(resolution) if depth == 0 => return resolution,
-                    // Do not relay for an alias domain, or outside senders could reach addresses through it that they cannot reach
-                    // directly.
+                    // Drop an address that came from an alias domain and would have to be relayed. Otherwise outside senders could
+                    // use the alias domain to reach addresses that they may not send to directly.
                     Some(Resolution::Foreign) if is_via_alias_domain && depth == 1 => {}
                     Some(_) => {
                         if let Some(domain) = address.domain().name() {
@@ -272,7 +275,8 @@ impl DirectorySnapshot {
     /// the address, and [`Resolution::Foreign`] if only clients that may relay can.
     fn follow(&self, tenant: TenantId, address: &EmailAddress, found: &mut Expansion) -> Option<Resolution> {
         if self.is_implied_root_address(address) {
-            // Mail for root must not be routed back to root.
+            // `skips_catch_alls` is set while root's own receivers are being resolved. Routing that mail to root again would be a
+            // loop.
             if !found.skips_catch_alls {
                 found.others.push(self.route_to_root(address));
             }
@@ -290,8 +294,8 @@ impl DirectorySnapshot {
             return None;
         };
 
-        // Only the store knows the owner of a mask, so the queue looks the owner up later. No wildcard alias or catch-all gets a
-        // mask's mail.
+        // Only the store knows who owns a masked address, so the queue looks the owner up later. No wildcard alias or catch-all
+        // gets the mail of a masked address.
         if self.tenant_of_mask(address).is_some() {
             found.others.push((address.clone(), Route::Tenant(tenant)));
             return None;
@@ -300,8 +304,8 @@ impl DirectorySnapshot {
         let name = address.domain().name()?;
         let is_split = self.split_domains.contains(name);
 
-        // For an alias domain, ignore an owner in the main domain here. The next step follows that owner, with the main domain's
-        // route.
+        // If the address is in an alias domain, ignore a match in the main domain for now. The next step of the expansion finds
+        // that match, and applies the main domain's route.
         match self
             .owner(address)
             .filter(|(owned, _)| owned.domain() == address.domain())
@@ -311,7 +315,8 @@ impl DirectorySnapshot {
             }
             Some((own, AddressOwner::Alias(targets))) => match targets.as_slice() {
                 [] => found.others.push((address.clone(), Route::Discard)),
-                // An alias of itself marks a recipient that exists on the other server (`domain recipients`).
+                // An alias that points only to itself stands for a recipient on the other server of a split domain. The command
+                // `domain recipients` creates such aliases.
                 [only] if is_split && only.lookup_key() == own.lookup_key() => {
                     return Some(Resolution::Relay);
                 }
@@ -368,8 +373,8 @@ impl DirectorySnapshot {
         others.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         others.dedup();
 
-        // An account whose record is damaged is missing from the snapshot, but an address that leads to it is not unknown. Its mail
-        // is accepted and waits in the queue.
+        // An address counts as unknown only if it leads to no recipient at all. `accounts` may include an account that the snapshot
+        // lacks because its record is damaged. Mail for such an account is accepted, and waits in the queue.
         if accounts.is_empty() && others.is_empty() {
             return match self.unreadable {
                 0 => Resolution::Unknown,

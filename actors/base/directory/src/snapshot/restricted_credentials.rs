@@ -145,8 +145,8 @@ impl DirectorySnapshot {
             return password.opens(protocol, now);
         }
 
-        // For a restricted password, IMAP does not imply ManageSieve, because a Sieve script could copy hidden mail into a visible
-        // folder.
+        // Unlike an unrestricted app password, a restricted password for IMAP does not also work for ManageSieve, because a Sieve
+        // script could copy mail that the password may not read into a folder that it may read.
         password.expires.is_none_or(|end| now < end)
             && self.restricted_protocols(account, password).contains(&protocol)
     }

@@ -19,12 +19,12 @@ use store::{
 use super::DirectorySnapshot;
 
 /// If a return path is too long to be rewritten, the address `MESSAGE_ID@message.invalid` is rewritten instead. Nobody can own that
-/// domain (RFC 2606 §2). The message's trail keeps the original return path for `store.trail_retention`.
+/// domain (RFC 2606 §2). The message's delivery log (trail) keeps the original return path for `store.trail_retention`.
 const MESSAGE_ID_DOMAIN: &str = "message.invalid";
 
 impl DirectorySnapshot {
-    /// The SRS rewriter. Its MAC shares the key of SCRAM decoys, which is safe because the two kinds of signed text begin
-    /// differently.
+    /// The rewriter of return paths (SRS). Its MAC uses the same secret key as the fake SCRAM verifiers of unknown accounts, which
+    /// is safe because the two kinds of signed text begin differently.
     fn rewriter(&self) -> Option<SenderRewriter> {
         self.decoy_key.as_ref().map(|key| SenderRewriter::new(&key.key))
     }
@@ -54,7 +54,8 @@ impl DirectorySnapshot {
                 domain: to.clone(),
                 return_path,
             },
-            // Even the short form does not fit, because the domain is too long. Keep the original return path.
+            // The domain is so long that even a rewritten return path with only the message id does not fit. Keep the original
+            // return path.
             Err(_) => route,
         }
     }
@@ -97,7 +98,8 @@ impl DirectorySnapshot {
         };
         let tenant = domain.tenant;
 
-        // After a suspicious jump of the system clock, either the steady time or the system time may be right, so try both.
+        // Check the age of the return path against both the clock that ignores jumps (`steady`) and the system clock. After a
+        // suspicious jump of the system clock, either may be right.
         let restored = rewriter.restore(return_path.local(), node.clock.steady());
         let restored = restored.or_else(|_| rewriter.restore(return_path.local(), node.clock.timestamp()));
         let sender = match restored {
@@ -105,7 +107,8 @@ impl DirectorySnapshot {
             restored => return Ok(restored.map(|sender| (tenant, sender))),
         };
 
-        // The original return path was too long, so `sender` holds a message id. Look the original up in that message's trail.
+        // The original return path was too long, so `sender` holds a message id. Look the original up in that message's delivery
+        // log (trail).
         let Some(message) = parse_message_id(sender.local()) else {
             return Ok(Err(RewriteError::Forged));
         };

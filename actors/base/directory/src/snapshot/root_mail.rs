@@ -103,7 +103,7 @@ impl DirectorySnapshot {
                 found == self.expand_without_catch_alls(self.tenant_for(recipient), recipient)
             }
             Resolution::Foreign | Resolution::Relay | Resolution::Discard => true,
-            // Replace the recipient in these cases too, so that the mail for root waits in the queue instead of being refused.
+            // Mail for root that would be refused is redirected to `root@HOSTNAME`, too, so that it waits in the queue.
             Resolution::Unknown | Resolution::Refused | Resolution::AliasLoop | Resolution::Unreadable => {
                 false
             }
@@ -122,8 +122,8 @@ impl DirectorySnapshot {
             return self.root_instead_of(sender);
         }
 
-        // The login id of a Unix user without a mailbox belongs to no account. An account that sends from an address of its
-        // catch-all keeps its bounces.
+        // A Unix user without a mailbox submits mail under an id that belongs to no account, and such a user's bounces go to root.
+        // A real account that sends from an address of its catch-all gets its bounces itself.
         let is_user_without_account = login.is_some_and(|login| self.address(login).is_none());
         match self.resolve(sender) {
             Resolution::Foreign => self.root_address(),
@@ -164,7 +164,7 @@ impl DirectorySnapshot {
         }
     }
 
-    /// The recipients of the report that mail for root has failed: the address of the first operator, and the tenant and routes for
+    /// Who is told when mail for root cannot be delivered. Returns the address of the first operator, and the tenant and routes for
     /// all operators. An operator whose address is root's is left out, because the failure of that report would cause another
     /// report.
     pub fn operators_behind_root(&self) -> Option<(EmailAddress, TenantId, Routes)> {

@@ -1,5 +1,5 @@
-//! The records from which a snapshot decides whether a credential is still valid: the access epochs of accounts, the existing
-//! passkeys, the details of web sessions, and each tenant's session policy.
+//! The records from which a snapshot decides whether a credential is still valid: the access epoch of each account (a number that
+//! `account secure` changes), the existing passkeys, the details of web sessions, and each tenant's session policy.
 
 use message::{AccountId, TenantId, Timestamp};
 use rpds::HashTrieMapSync;
@@ -21,8 +21,8 @@ use store::{
 
 use super::{DirectorySnapshot, access_index::IndexedCredential};
 
-/// Replaces an access epoch that cannot be read. All earlier credentials of the account become invalid, but the account can still
-/// log in.
+/// The stand-in for an account's access epoch (the number that `account secure` changes) if its record cannot be read. All earlier
+/// credentials of the account become invalid, but the account can still log in.
 const DAMAGED_EPOCH: AccessEpoch = AccessEpoch {
     number: u64::MAX,
     since: Timestamp::EPOCH,
@@ -88,7 +88,7 @@ impl ValidityIndex {
     }
 }
 
-/// Reads a record. If the record cannot be read, logs the error and returns `strictest`.
+/// Reads a record. If the record cannot be read, logs the error and returns `strictest`, the fallback that grants the least access.
 pub(super) fn read_or<R: Record>(view: &View, key: &Key, strictest: Option<R>) -> Option<R> {
     read::record(view, key).unwrap_or_else(|error| {
         tracing::error!(target: "angarium::directory", record = R::NAME, %error, "cannot read a record on which logins depend; some of them end");

@@ -54,9 +54,9 @@ pub fn has_unproven_author(screening: &Screening, sender: &ReversePath, header: 
 }
 
 impl DirectorySnapshot {
-    /// For a message with an unproven author, undoes the rewriting of the return path wherever the rewritten path would make DMARC
-    /// pass. Returns the remote recipients for which that does not help, because the original return path is in one of our domains,
-    /// too.
+    /// Keeps a forwarded message with an unauthenticated From address from passing DMARC because of this server's SPF record:
+    /// restores the original return path wherever the rewritten path would make DMARC pass. Returns the remote recipients for which
+    /// that does not help, because the original return path is in one of our domains, too.
     pub fn avoid_vouching(&self, message: &mut Spooled, header: &[u8]) -> Vec<RecipientNumber> {
         let authors = authors_of(header);
         // For a null return path, SPF checks the HELO name, which is the host name of this server. RFC 7208 §2.4

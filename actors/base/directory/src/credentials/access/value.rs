@@ -143,7 +143,7 @@ impl Access {
         }
     }
 
-    /// The API scopes for mail, calendars and contacts that are of any use with this credential's restriction.
+    /// The API scopes for mail, calendars and contacts that this credential's restriction leaves usable.
     #[must_use]
     pub fn scopes(&self) -> Scopes {
         let Some(restriction) = self.restriction() else {

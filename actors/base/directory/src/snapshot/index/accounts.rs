@@ -13,7 +13,7 @@ const SCIM: &str = "scim";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum AccountSet {
-    /// Accounts that are not groups and do not refuse mail.
+    /// The accounts that can receive mail themselves: those that are not groups and do not refuse mail.
     Receivers,
     /// People who [lack a second factor](DirectorySnapshot::lacks_second_factor) and are not suspended themselves.
     WithoutSecondFactor,
@@ -133,8 +133,8 @@ impl DirectorySnapshot {
     }
 
     /// Candidates for a search: the accounts and groups of a tenant that *may* have all `texts` in their name or address. They are
-    /// sorted by address, and begin after the lookup key `after`. The caller tests each candidate by the rules of its protocol, and
-    /// stops when it has enough.
+    /// sorted by address, and begin after the normalised address `after`. The caller tests each candidate by the rules of its
+    /// protocol, and stops when it has enough.
     pub fn search_accounts<'a>(
         &'a self,
         tenant: TenantId,
@@ -206,8 +206,8 @@ impl DirectorySnapshot {
             return counts;
         };
 
-        // Ignoring exemptions, deadlines are in the same order as account ids, which begin with the creation time. So a binary
-        // search counts the overdue accounts.
+        // Count the overdue accounts as if nobody were exempt. Deadlines are then in the same order as account ids, which begin
+        // with the creation time, so a binary search is enough.
         let mut strict = rule.clone();
         strict.exemptions.clear();
         counts.overdue = self.count_oldest(tenant, AccountSet::WithoutSecondFactor, |id| {

@@ -1,4 +1,4 @@
-//! A list of addresses, sorted by lookup key, with substring search in the address and in its owner's name.
+//! A list of addresses, sorted by normalised address, with substring search in the address and in its owner's name.
 //!
 //! An inverted index maps each word to its addresses. A suffix index maps a part of a word to the word. The suffix index has each
 //! word only once, however many people share that word.
@@ -11,10 +11,10 @@ use super::{Edit, SortedSet, Visits, hash};
 
 /// How many leading bytes of each suffix are indexed. Eight bytes fit into a `u64`.
 const SUFFIX_BYTES: usize = 8;
-/// The most parts of the search texts that one search looks up in the suffix index.
+/// The most substrings of the search terms that one search looks up in the suffix index.
 const MAX_LOOKUPS: usize = 16;
-/// A search reads this many postings for each entry that it scans. Reading them costs about as much as the caller's test of one
-/// entry.
+/// A search alternates between scanning the address list and reading the inverted index. It reads this many index entries
+/// (postings) for each scanned address, which takes about as long as the caller's test of that address.
 const POSTINGS_PER_ENTRY: usize = 16;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -26,7 +26,7 @@ pub(super) struct Entry {
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Posting {
-    /// The hash of the entry's lookup key. It decides most comparisons, so that they need not dereference `entry`.
+    /// The hash of the entry's normalised address. It decides most comparisons, so that they need not dereference `entry`.
     key_hash: u64,
     entry: Arc<Entry>,
 }
@@ -78,8 +78,8 @@ impl AddressList {
         }
     }
 
-    /// Finds the entries after the lookup key `after` that contain all `texts`. Also yields false positives, which the caller must
-    /// filter out.
+    /// Finds the entries after the normalised address `after` that contain all `texts`. Also yields false positives, which the
+    /// caller must filter out.
     pub(super) fn search<'a>(&'a self, texts: &[String], after: &str, visits: &'a Visits) -> Search<'a> {
         let mut lookups = Vec::new();
         for part in wanted_parts(texts).iter().take(MAX_LOOKUPS) {
@@ -110,8 +110,9 @@ impl AddressList {
 
 type Entries<'a> = Box<dyn Iterator<Item = &'a Entry> + Send + 'a>;
 
-/// An iterator over search results. For a frequent text, scanning the list fills the caller's page fastest. For a rare text, the
-/// index does. The frequency is not known in advance, so the iterator advances both until one index lookup is complete.
+/// An iterator over search results. Scanning the address list is fastest for a search text with many matches, and the index is
+/// fastest for a text with few. The number of matches is not known in advance, so the iterator does both in alternation until an
+/// index lookup is complete.
 pub(super) enum Search<'a> {
     Scanning {
         scan: Entries<'a>,
@@ -127,7 +128,7 @@ pub(super) struct Lookup<'a> {
 }
 
 impl Lookup<'_> {
-    /// Reads the next few postings. Returns whether the lookup is complete.
+    /// Reads the next few entries of the inverted index. Returns whether the lookup is complete.
     fn advance(&mut self) -> bool {
         let before = self.found.len();
         self.found.extend(self.unread.by_ref().take(POSTINGS_PER_ENTRY));

@@ -27,7 +27,8 @@ impl DirectorySnapshot {
             Some(_) => self.index_address(Edit::Remove, tenant, address),
         }
 
-        // An account is indexed from its account record instead, because that record leads to the full name.
+        // Only aliases and mailing lists are added to the search index here. An account is indexed when its account record is
+        // inserted, because the index also needs the account's full name.
         let is_account = matches!(owner, AddressOwner::Account(_));
         self.index.references.set_owned(&key, true);
         self.addresses.insert_mut(key, owner);
@@ -66,7 +67,7 @@ impl DirectorySnapshot {
         self.addresses.size()
     }
 
-    /// Like [`Self::search_accounts`], but searches accounts, aliases or mailing lists, and yields lookup keys.
+    /// Like [`Self::search_accounts`], but searches accounts, aliases or mailing lists, and yields normalised addresses.
     pub(crate) fn search_addresses<'a>(
         &'a self,
         tenant: TenantId,

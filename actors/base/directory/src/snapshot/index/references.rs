@@ -1,4 +1,5 @@
-//! The reverse index of aliases, group guests, catch-alls and identities. It maps an address to the records that name the address.
+//! The reverse index of alias targets, external group members, catch-alls and send-as rights. It maps an address to the records
+//! that name the address.
 //!
 //! Where mail goes also depends on settings, domains and suspensions. So the index only yields candidates, and the caller resolves
 //! each candidate to confirm it.
@@ -20,22 +21,23 @@ type Addresses = CountedMap<String, AddressOwner>;
 /// A record that names a target address.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Referrer {
-    /// An alias that has the address among its targets. Holds the alias's lookup key.
+    /// An alias that has the address among its targets. Holds the alias's normalised address.
     Alias(Arc<str>),
-    /// A group that has the address among its guests.
+    /// A group that has the address among its external members (guests).
     Group(AccountId),
     /// A domain that has the address as its catch-all. Holds the pattern `*@domain`.
     CatchAll(Arc<str>),
-    /// An account that has the address as an identity, and so may send as that address.
+    /// An account that has the right to send as the address.
     Sender(AccountId),
 }
 
 #[derive(Clone, Default)]
 pub(super) struct References {
-    /// Pairs of the hash of a target's lookup key and a record that names the target.
+    /// Pairs of the hash of a target's normalised address and a record that names the target.
     by_target: SortedSet<(u64, Referrer)>,
-    /// The targets that no account, alias or list owns, written as `domain@local` so that they sort by domain. Only such a target
-    /// can resolve to another address, through a tag, an alias domain, a wildcard or a catch-all.
+    /// The target addresses (of aliases, for example) that are not themselves an account, alias or list. They are written as
+    /// `domain@local`, so that they sort by domain. Only such a target can resolve to another address, through a `+tag`, an alias
+    /// domain, a wildcard or a catch-all.
     unowned: SortedSet<Box<str>>,
 }
 
@@ -75,7 +77,8 @@ impl References {
         }
     }
 
-    /// Updates `unowned` when an address is added to the directory or removed from it.
+    /// Updates the set of targets without an account, alias or list (`unowned`) when an address is added to the directory or
+    /// removed from it.
     pub(super) fn set_owned(&mut self, key: &str, is_owned: bool) {
         if self.is_target(key) {
             let edit = if is_owned { Edit::Remove } else { Edit::Add };
@@ -87,7 +90,8 @@ impl References {
         self.by_target.values_of(hash(key)).next().is_some()
     }
 
-    /// The lookup keys of the unowned targets in `domain` whose local part starts with `beginning`.
+    /// The normalised target addresses in `domain` that are not an account, alias or list, and whose local part starts with
+    /// `beginning`.
     fn unowned_targets(&self, domain: &DomainName, beginning: &str) -> Vec<String> {
         let prefix = format!("{domain}@{beginning}");
         let first = self.unowned.partition_point(|target| **target < *prefix);
@@ -104,7 +108,7 @@ fn domain_first(key: &str) -> Box<str> {
     format!("{domain}@{local}").into()
 }
 
-/// Splits a lookup key into its local part and its domain.
+/// Splits a normalised address into its local part and its domain.
 fn split_key(key: &str) -> Option<(&str, DomainName)> {
     let (local, domain) = key.rsplit_once('@')?;
     Some((local, DomainName::parse(domain.as_bytes()).ok()?))
@@ -164,7 +168,8 @@ impl DirectorySnapshot {
             .collect()
     }
 
-    /// The sorted lookup keys of the aliases that may have exactly the target `key`. A hash collision can add other aliases.
+    /// The sorted normalised addresses of the aliases that may have exactly the target `key`. A hash collision can add other
+    /// aliases.
     pub(crate) fn aliases_with_target(&self, key: &str) -> Vec<&str> {
         let mut aliases = Vec::new();
         for referrer in self.exact_referrers(key) {
@@ -175,8 +180,8 @@ impl DirectorySnapshot {
         aliases
     }
 
-    /// Candidates for the aliases and groups that lead to an address: the lookup keys of those with a target or guest that may
-    /// resolve to the address.
+    /// The normalised addresses of the aliases and groups that may deliver to `address`, through a target or an external member.
+    /// The caller must confirm each candidate.
     pub(in crate::snapshot) fn candidate_aliases_and_groups(&self, address: &EmailAddress) -> Vec<&str> {
         let mut keys = Vec::new();
         for referrer in self.referrers(&address.lookup_key()) {
@@ -189,7 +194,7 @@ impl DirectorySnapshot {
         keys
     }
 
-    /// Candidates for the accounts that may send as an address: those with an identity that may resolve to the address.
+    /// The accounts that may have the right to send as an address. The caller must confirm each candidate.
     pub(crate) fn candidate_senders(&self, address: &EmailAddress) -> Vec<AccountId> {
         let mut accounts = Vec::new();
         for referrer in self.referrers(&address.lookup_key()) {
@@ -200,7 +205,7 @@ impl DirectorySnapshot {
         accounts
     }
 
-    /// Whether any account has the address with this lookup key as an identity.
+    /// Whether any account was granted the right to send as the normalised address `key` (`identity add`).
     pub fn is_identity(&self, key: &str) -> bool {
         let referrers = self.index.references.by_target.values_of(hash(key));
         for referrer in self.index.visits.count(referrers) {
@@ -218,7 +223,7 @@ impl DirectorySnapshot {
         self.accounts.get(&account)?.addresses.first().map(String::as_str)
     }
 
-    /// The aliases that lead only to this account, sorted by lookup key.
+    /// The aliases that lead only to this account, sorted by normalised address.
     pub(in crate::snapshot) fn own_aliases(&self, account: AccountId) -> Vec<EmailAddress> {
         // Walk backwards from the account, and collect every address that may lead to it.
         let mut reached = BTreeSet::new();

@@ -93,7 +93,7 @@ impl<K: Ord, V> SortedSet<(K, V)> {
 }
 
 impl<T: Ord + Clone> SortedSet<T> {
-    /// Adds or removes an item. Returns whether the set has changed.
+    /// Adds an item to the set or removes it, as `edit` says. Returns whether the set has changed.
     pub(crate) fn edit(&mut self, edit: Edit, item: T) -> bool {
         if edit == Edit::Remove {
             return self.remove(&item);

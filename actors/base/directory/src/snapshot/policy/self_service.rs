@@ -18,7 +18,8 @@ use store::{
 use super::{DirectorySnapshot, PolicyIndex};
 
 impl PolicyIndex {
-    /// Re-reads a tenant's rule about self-service. If the record is unreadable, all features are turned off. Does blocking I/O.
+    /// Re-reads the rule by which a tenant turns off user features such as masked addresses. If the record is unreadable, all these
+    /// features are turned off. Does blocking I/O.
     pub(super) fn update_self_service_rule(&mut self, view: &View, tenant: TenantId, key: &Key) {
         match read::record(view, key) {
             Ok(Some(rule)) => self.self_service_rules.insert_mut(tenant, rule),
@@ -65,8 +66,8 @@ impl DirectorySnapshot {
         self.turned_off_by_tier = Arc::new(by_tier);
     }
 
-    /// Whether the users of a tenant may use a self-service feature. Both the tier and the tenant's own rule must allow the
-    /// feature.
+    /// Whether the users of a tenant may use a self-service feature, such as masked addresses. Both the tenant's tier (its plan in
+    /// the configuration) and the tenant's own rule must allow the feature.
     pub fn allows(&self, tenant: TenantId, feature: SelfService) -> bool {
         self.tier_allows(tenant, feature) && self.tenant_allows(tenant, feature)
     }
