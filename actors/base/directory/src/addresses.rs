@@ -37,7 +37,7 @@ pub fn domain_of_account(address: &EmailAddress) -> Result<&DomainName, Problem>
 ///
 /// # Errors
 /// Fails if the address is taken or reserved for masked (disposable) addresses, or the store cannot be read. The error says
-/// whether an account, an alias or a list has the address.
+/// whether an account, a group, an alias or a list has the address.
 pub fn check_unused(view: &View, address: &EmailAddress) -> Result<(), Problem> {
     if message::mask::has_form(address) {
         return Err(Problem::failed(format!(
@@ -105,7 +105,7 @@ pub(crate) async fn commit_address(
 }
 
 /// Formats addresses as arguments of a command line: quoted, and separated by spaces.
-pub(crate) fn as_arguments(addresses: &[EmailAddress]) -> String {
+pub(crate) fn format_address_arguments(addresses: &[EmailAddress]) -> String {
     let words: Vec<String> = addresses.iter().map(argument).collect();
     words.join(" ")
 }

@@ -21,7 +21,7 @@ use store::{
 };
 
 use crate::{
-    addresses::{as_arguments, check_target, note_unknown_targets},
+    addresses::{check_target, format_address_arguments, note_unknown_targets},
     argument, commit, current_snapshot, find_domain, make, require_format_level,
 };
 
@@ -53,7 +53,10 @@ impl Destination {
         }
 
         check_targets(&targets)?;
-        let what = format!("forward mail for {alias} to {}", as_arguments(&targets));
+        let what = format!(
+            "forward mail for {alias} to {}",
+            format_address_arguments(&targets)
+        );
         Ok((targets, what))
     }
 
@@ -62,7 +65,7 @@ impl Destination {
         if targets.is_empty() {
             "--discard".to_owned()
         } else {
-            as_arguments(targets)
+            format_address_arguments(targets)
         }
     }
 }
@@ -183,13 +186,13 @@ impl Operation for AliasMemberAdd {
             .change(format!(
                 "also forward mail for {} to {}",
                 set.address,
-                as_arguments(&new)
+                format_address_arguments(&new)
             ))
             .with_list("targets", &new)
             .undone_by(format!(
                 "alias member remove {} {}",
                 argument(&set.address),
-                as_arguments(&new)
+                format_address_arguments(&new)
             ));
         save_alias(context, change, set, new).await
     }
@@ -234,13 +237,13 @@ impl Operation for AliasMemberRemove {
             .change(format!(
                 "stop forwarding mail for {} to {}",
                 set.address,
-                as_arguments(&removed)
+                format_address_arguments(&removed)
             ))
             .with_list("targets", &removed)
             .undone_by(format!(
                 "alias member add {} {}",
                 argument(&set.address),
-                as_arguments(&removed)
+                format_address_arguments(&removed)
             ));
         save_alias(context, change, set, Vec::new()).await
     }
@@ -322,7 +325,7 @@ impl Operation for DomainRecipients {
         let wanted = parse_recipients(&name, &self.recipients)?;
 
         let count = wanted.len();
-        let commands = changes_of_recipients(context, tenant, name.clone(), wanted).await?;
+        let commands = plan_recipient_changes(context, tenant, name.clone(), wanted).await?;
         let what = format!(
             "pass on mail for {count} addresses of {name}, with {} changes",
             commands.len()
@@ -378,7 +381,7 @@ fn parse_recipients(domain: &DomainName, text: &str) -> Result<BTreeMap<String, 
 /// Builds the commands that store `wanted` as the list of a split domain's recipients that exist on the domain's other server. Each
 /// such recipient is stored as an alias that points to itself. An address that already exists here as anything else stays
 /// unchanged. Additions come before removals.
-async fn changes_of_recipients(
+async fn plan_recipient_changes(
     context: &AdminContext,
     tenant: TenantId,
     domain: DomainName,

@@ -220,7 +220,7 @@ impl Actor for Authenticator {
             Msg::FindVerifier { attempt, reply } => {
                 state.admit(ctx, attempt, LoginRequest::FindVerifier(reply));
             }
-            Msg::Admitted(admitted) => state.proceed(ctx, admitted),
+            Msg::Admitted(admitted) => state.start_admitted_login(ctx, admitted),
             Msg::Hashed(hashed) => state.finish_check(ctx, hashed),
             Msg::Succeeded(attempt) => state.record_success(&attempt),
             Msg::Failed { attempt, reply } => state.record_failure(ctx, &attempt, move || reply.send(())),
@@ -277,7 +277,7 @@ impl State {
         };
 
         if wait.is_zero() && self.directory.snapshot().knows_login(admitted.attempt.name.key()) {
-            return self.proceed(ctx, admitted);
+            return self.start_admitted_login(ctx, admitted);
         }
 
         let me = ctx.address();
@@ -292,7 +292,7 @@ impl State {
         });
     }
 
-    fn proceed(&mut self, ctx: &Context<Msg>, admitted: AdmittedAttempt) {
+    fn start_admitted_login(&mut self, ctx: &Context<Msg>, admitted: AdmittedAttempt) {
         let AdmittedAttempt {
             attempt,
             is_known_address,
@@ -341,7 +341,7 @@ impl State {
 
         let (account, verifier) = match found {
             Some((account, verifier))
-                if !self.takes_own_password(account, attempt) || is_in_ldap(account) =>
+                if !self.is_main_password_allowed(account, attempt) || is_in_ldap(account) =>
             {
                 (None, verifier.barred(&decoy))
             }
@@ -384,7 +384,7 @@ impl State {
         let account = attempt.name.address().and_then(|address| snapshot.login(address));
         let stored = account
             .as_ref()
-            .filter(|(account, _)| self.takes_own_password(*account, &attempt))
+            .filter(|(account, _)| self.is_main_password_allowed(*account, &attempt))
             .and_then(|(account, credentials)| {
                 StoredPassword::of(&snapshot, &config, *account, credentials.password.as_ref())
             });
@@ -486,7 +486,7 @@ impl State {
     }
 
     /// Whether the account's main password is allowed for this protocol and this client's network.
-    fn takes_own_password(&self, account: AccountId, attempt: &LoginAttempt) -> bool {
+    fn is_main_password_allowed(&self, account: AccountId, attempt: &LoginAttempt) -> bool {
         let snapshot = self.directory.snapshot();
         // Mail clients cannot ask for a second factor. So if an account has one or must have one, its main password works only on
         // the web.

@@ -187,10 +187,10 @@ impl DirectorySnapshot {
         if let Some(account) = credential.account {
             self.check_account(account, credential.epoch)?;
         }
-        self.check_source(credential, protocol, now)?;
+        self.check_credential_source(credential, protocol, now)?;
 
         if let Purpose::Takeover(target) = purpose
-            && !self.has_power_over(credential, target, now)
+            && !self.may_set_password_of(credential, target, now)
         {
             return Err(Ended::Outranked);
         }
@@ -233,7 +233,7 @@ impl DirectorySnapshot {
     /// Checks that the password, token, session or certificate is still valid, apart from the state of its account. With a
     /// `protocol`, the credential must still be able to log in to that protocol. Without one, only app passwords and tokens are
     /// checked.
-    fn check_source(
+    fn check_credential_source(
         &self,
         credential: &CredentialRef,
         protocol: Option<Protocol>,
@@ -265,10 +265,14 @@ impl DirectorySnapshot {
                     Err(Ended::AppPasswordEnded)
                 }
             }
-            CredentialSource::Session(id) if is_live && self.stored_rights(id, now).is_none() => {
+            CredentialSource::Session(id)
+                if is_live && self.rights_of_token_or_session(id, now).is_none() =>
+            {
                 Err(Ended::SessionEnded)
             }
-            CredentialSource::Token(id) if self.stored_rights(id, now).is_none() => Err(Ended::TokenEnded),
+            CredentialSource::Token(id) if self.rights_of_token_or_session(id, now).is_none() => {
+                Err(Ended::TokenEnded)
+            }
             CredentialSource::Certificate(expires) if is_live && *expires < now => {
                 Err(Ended::CertificateExpired)
             }
@@ -277,21 +281,21 @@ impl DirectorySnapshot {
     }
 
     /// Whether the holder of a valid credential could set the password of the account `target` now.
-    fn has_power_over(&self, credential: &CredentialRef, target: AccountId, now: Timestamp) -> bool {
+    fn may_set_password_of(&self, credential: &CredentialRef, target: AccountId, now: Timestamp) -> bool {
         if credential.account == Some(target) {
             return true;
         }
 
         let rights = match (&credential.source, credential.account) {
             (CredentialSource::Local, _) => return true,
-            (CredentialSource::Token(id), _) => self.stored_rights(id, now),
+            (CredentialSource::Token(id), _) => self.rights_of_token_or_session(id, now),
             (_, Some(maker)) => role_of(self, maker).map(Rights::from),
             (_, None) => None,
         };
         rights.is_some_and(|rights| rights.can_take_over(self, target))
     }
 
-    fn stored_rights(&self, id: &str, now: Timestamp) -> Option<Rights> {
+    fn rights_of_token_or_session(&self, id: &str, now: Timestamp) -> Option<Rights> {
         Rights::of(self, self.access.credentials.get(id)?, now).ok()
     }
 }

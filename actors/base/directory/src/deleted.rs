@@ -120,7 +120,7 @@ pub async fn with_address(
 pub(crate) async fn retire(context: &AdminContext, account: &FoundAccount) -> Result<(), Problem> {
     let &FoundAccount { tenant, id, .. } = account;
     let address = account.record.address.clone();
-    let read = context.read(move |store| lists::plan_leaving(&store.snapshot(), tenant, &address));
+    let read = context.read(move |store| lists::plan_leaving_lists(&store.snapshot(), tenant, &address));
     let (lists, mut commands) = read.await?;
 
     let retire = RetireAccount {
@@ -221,7 +221,7 @@ impl Operation for AccountUndelete {
         let address = self.new_address.map_or_else(|| former.clone(), |given| given.0);
         let wanted = address.clone();
         context
-            .read(move |store| check_free(&store.snapshot(), tenant, id, &wanted))
+            .read(move |store| check_restorable_at(&store.snapshot(), tenant, id, &wanted))
             .await?;
 
         // A restored account gets its role back, so only an operator may restore an administrator.
@@ -255,8 +255,9 @@ impl Operation for AccountUndelete {
             }
 
             let joining = address.clone();
-            let read = work_context
-                .read(move |store| lists::plan_rejoining(&store.snapshot(), tenant, &joining, deleted.lists));
+            let read = work_context.read(move |store| {
+                lists::plan_rejoining_lists(&store.snapshot(), tenant, &joining, deleted.lists)
+            });
             let (mut commands, lost) = read.await?;
             let notes = [handover.notes, lost].concat();
             commands.extend(handover.commands);
@@ -279,7 +280,12 @@ impl Operation for AccountUndelete {
 
 /// Checks that a deleted account can be restored at this address: the address is free and in the tenant's domains, and the account
 /// is not being erased. Does blocking I/O.
-fn check_free(view: &View, tenant: TenantId, id: AccountId, address: &EmailAddress) -> Result<(), Problem> {
+fn check_restorable_at(
+    view: &View,
+    tenant: TenantId,
+    id: AccountId,
+    address: &EmailAddress,
+) -> Result<(), Problem> {
     if directory::tenant_of_domain(view, domain_of_account(address)?)? != Some(tenant) {
         return Err(not_in_local_domain(address));
     }

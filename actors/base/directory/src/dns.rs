@@ -201,7 +201,7 @@ pub async fn compare(
     let checks = join_all(records.map(|record| record.check(lookups.clone())));
 
     let resolver = lookups.clone().map(|lookups| lookups.any);
-    let reverse_checks = direct_sources(&domain.name, config).into_iter();
+    let reverse_checks = direct_mail_sources(&domain.name, config).into_iter();
     let reverse_checks = join_all(reverse_checks.map(|source| reverse::check(resolver.clone(), source)));
 
     let (mut rows, reverse_rows) = join(checks, reverse_checks).await;
@@ -216,7 +216,7 @@ pub async fn compare(
 
 /// The mail sources (host names and IP addresses) that deliver a domain's mail directly to other servers. Empty if a smart host
 /// sends the mail.
-fn direct_sources(domain: &DomainName, config: &Config) -> Vec<MailSource> {
+fn direct_mail_sources(domain: &DomainName, config: &Config) -> Vec<MailSource> {
     if smart_host_note(domain, config).is_some() {
         return Vec::new();
     }

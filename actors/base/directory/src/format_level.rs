@@ -27,7 +27,7 @@ pub const CREDENTIAL_FORMAT_LEVEL: u32 = 10;
 /// The data format version that all nodes must support before a tenant can turn off masked addresses or connected accounts.
 pub const SELF_SERVICE_RULE_FORMAT_LEVEL: u32 = 10;
 
-const NOT_UPGRADED: &str = "this works when all nodes of the cluster are upgraded";
+const NOT_UPGRADED_MESSAGE: &str = "this works when all nodes of the cluster are upgraded";
 
 /// Whether all nodes of the cluster support the data format version [`FORMAT_LEVEL`].
 ///
@@ -44,7 +44,7 @@ pub async fn has_format_level(context: &AdminContext) -> Result<bool, Problem> {
 /// Fails if a node of the cluster runs a version that is too old.
 pub async fn require_format_level(context: &AdminContext) -> Result<(), Problem> {
     if !has_format_level(context).await? {
-        return Err(Problem::failed(NOT_UPGRADED));
+        return Err(Problem::failed(NOT_UPGRADED_MESSAGE));
     }
     Ok(())
 }
@@ -64,7 +64,7 @@ pub async fn require_adoption_level(context: &AdminContext) -> Result<(), Proble
 pub async fn require_level(context: &AdminContext, level: u32) -> Result<(), Problem> {
     let node = context.of_tenant(None).node;
     if !context.read(move |_| node.has_format_level(level)).await? {
-        return Err(Problem::failed(NOT_UPGRADED));
+        return Err(Problem::failed(NOT_UPGRADED_MESSAGE));
     }
     Ok(())
 }

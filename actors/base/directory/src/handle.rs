@@ -22,8 +22,8 @@ use tokio::sync::watch;
 
 use crate::{
     DirectorySnapshot, Resolution, Tenants,
-    credentials::registry::OpenCredentials,
-    loader::{Backlog, Loader},
+    credentials::registry::ConnectionCredentialRegistry,
+    loader::{Loader, LoadingBacklog},
     login_observer::ObserverSlot,
     publishing::{self, Msg, publish},
     script_failures::ScriptFailures,
@@ -48,7 +48,7 @@ pub struct Directory {
     /// reference is weak so that the directory does not keep the store open.
     pub(crate) writer: Arc<Mutex<Weak<NodeAndActor>>>,
     pub(crate) loader: Arc<Loader>,
-    pub(crate) open_credentials: Arc<OpenCredentials>,
+    pub(crate) connection_credentials: Arc<ConnectionCredentialRegistry>,
 }
 
 impl From<DirectorySnapshot> for Directory {
@@ -125,7 +125,7 @@ impl Directory {
     pub(crate) async fn edit<T: Send + 'static, E: From<StoreError> + Send + 'static>(
         &self,
         node: &Node,
-        edit: impl FnOnce(&mut Backlog, &Store, &mut DirectorySnapshot) -> Result<T, E> + Send + 'static,
+        edit: impl FnOnce(&mut LoadingBacklog, &Store, &mut DirectorySnapshot) -> Result<T, E> + Send + 'static,
     ) -> Result<Result<T, E>, ActorError> {
         // The lock guard moves into the closure, so that the lock is held until the pool thread has finished, even if the caller
         // stops waiting.
@@ -138,7 +138,7 @@ impl Directory {
             let mut snapshot = DirectorySnapshot::clone(&directory.snapshot());
             let result = edit(&mut backlog, store, &mut snapshot)?;
 
-            *directory.loader.stuck.lock() = backlog.stuck();
+            *directory.loader.failing_tenants.lock() = backlog.failing_tenants();
             let is_complete = snapshot.is_complete();
             directory.replace(snapshot);
             if !is_complete {
@@ -154,7 +154,7 @@ impl Directory {
         let tenants = Arc::clone(snapshot.tenants());
         self.snapshot.store(Arc::new(snapshot));
 
-        self.open_credentials.changed.notify_one();
+        self.connection_credentials.changed.notify_one();
         self.tenants.send_if_modified(|known| {
             let is_changed = *known != tenants;
             *known = tenants;

@@ -40,7 +40,7 @@ const RETENTION: Duration = Duration::from_hours(90 * 24);
 const MAX_ENTRIES: usize = 100;
 /// Identical logins or other accesses to an account within this many seconds are recorded only once. Some clients log in with every
 /// request, and tokens make many requests at a time.
-const PERIOD_SECONDS: u64 = 3600;
+const DEDUPLICATION_PERIOD_SECONDS: u64 = 3600;
 /// The most logins that are remembered in memory as already recorded. At this limit all are forgotten, and are recorded again.
 const MAX_REMEMBERED_LOGINS: usize = 100_000;
 /// The most attempts to write an account's access history. An attempt fails only if another access was recorded concurrently.
@@ -51,8 +51,8 @@ const MAX_WRITE_ATTEMPTS: usize = MAX_ENTRIES;
 pub struct LoginRecorder {
     node: Node,
     hasher: RandomState,
-    /// The number of the current hour (see [`PERIOD_SECONDS`]), and the hashes of the logins that were already recorded in that
-    /// hour.
+    /// The number of the current hour (see [`DEDUPLICATION_PERIOD_SECONDS`]), and the hashes of the logins that were already
+    /// recorded in that hour.
     recorded: Arc<Mutex<(u64, HashSet<u64>)>>,
 }
 
@@ -88,9 +88,9 @@ impl LoginRecorder {
         }));
     }
 
-    /// Remembers a login, and returns whether it is the first of its kind in the current hour (see [`PERIOD_SECONDS`]).
+    /// Remembers a login, and returns whether it is the first of its kind in the current hour (see [`DEDUPLICATION_PERIOD_SECONDS`]).
     fn is_new_in_period(&self, used: impl Hash, now: Timestamp) -> bool {
-        let period = now.as_secs() / PERIOD_SECONDS;
+        let period = now.as_secs() / DEDUPLICATION_PERIOD_SECONDS;
         let mut recorded = self.recorded.lock();
         if recorded.0 != period || recorded.1.len() >= MAX_REMEMBERED_LOGINS {
             *recorded = (period, HashSet::new());
@@ -145,13 +145,13 @@ async fn save(node: &Node, tenant: TenantId, account: AccountId, new: AccountAcc
         // was dated by a clock that was ahead, and must not keep later accesses from being recorded.
         let is_recent = |entry: &AccountAccess| {
             let distance = new.last.since(entry.last).max(entry.last.since(new.last));
-            is_same(entry, &new) && distance.as_secs() < PERIOD_SECONDS
+            is_same_access(entry, &new) && distance.as_secs() < DEDUPLICATION_PERIOD_SECONDS
         };
         if old.iter().flat_map(|history| &history.0).any(is_recent) {
             return Ok(());
         }
 
-        let history = with_access(
+        let history = add_to_history(
             old.clone().unwrap_or_default(),
             new.clone(),
             node.clock.earliest(),
@@ -165,13 +165,13 @@ async fn save(node: &Node, tenant: TenantId, account: AccountId, new: AccountAcc
     Err(Problem::unavailable("the access history cannot be written"))
 }
 
-fn is_same(a: &AccountAccess, b: &AccountAccess) -> bool {
+fn is_same_access(a: &AccountAccess, b: &AccountAccess) -> bool {
     (&a.by, &a.what, a.peer) == (&b.by, &b.what, b.peer)
 }
 
 /// Returns the history with `new` at the front. Merges an identical older entry into `new`, and drops the entries that have expired
 /// at `now` or exceed the limit.
-fn with_access(
+fn add_to_history(
     AccessHistory(mut entries): AccessHistory,
     mut new: AccountAccess,
     now: Timestamp,
@@ -181,7 +181,7 @@ fn with_access(
         if now.since(old.last) > RETENTION {
             return false;
         }
-        if is_same(old, &new) {
+        if is_same_access(old, &new) {
             new.first = old.first;
             return false;
         }
@@ -254,7 +254,7 @@ mod tests {
 
     fn with_login(history: AccessHistory, login: AccountAccess) -> AccessHistory {
         let now = login.last;
-        with_access(history, login, now)
+        add_to_history(history, login, now)
     }
 
     #[test]

@@ -45,7 +45,7 @@ pub async fn first_history(
 
     // Do not trust the configuration alone: the restart that upgraded the program may also have changed the host name.
     let mut live = published_names(&server).await?;
-    live.extend(certified_names(&server, config).await?);
+    live.extend(former_names_from_certificates(&server, config).await?);
     // A new server has no earlier host names to migrate from, so its configured names count as in use at once.
     if live.is_empty() {
         live.extend(config.hostnames().into_iter().cloned());
@@ -71,7 +71,10 @@ async fn published_names(server: &AdminContext) -> Result<BTreeSet<DomainName>, 
 
 /// Infers former host names of this server from its ACME certificates: returns the names that have a certificate but are not a name
 /// of a mail domain, of `web.url` or in `acme.names`. Empty if a certificate was ever ordered for the current host name.
-async fn certified_names(server: &AdminContext, config: &Config) -> Result<BTreeSet<DomainName>, Problem> {
+async fn former_names_from_certificates(
+    server: &AdminContext,
+    config: &Config,
+) -> Result<BTreeSet<DomainName>, Problem> {
     if !config.acme.enabled || config.tls.certificate.is_some() {
         return Ok(BTreeSet::new());
     }

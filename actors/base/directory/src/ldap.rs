@@ -25,7 +25,7 @@ pub(crate) enum BindAnswer {
 impl BindAnswer {
     /// Classifies the diagnostic text of a refused bind. Active Directory gives a reason code, as in
     /// `AcceptSecurityContext error, data 775, v1db1`. The code for a wrong password is 52e.
-    fn of_refusal(text: &str) -> Self {
+    fn from_refusal_text(text: &str) -> Self {
         match text.split_once(", data ") {
             Some((_, reason)) if !reason.starts_with("52e") => Self::Barred,
             _ => Self::Wrong,
@@ -114,7 +114,7 @@ impl LdapConnection {
         let result = result.map_err(|error| format!("the bind has no answer: {error}"))?;
         match result.rc {
             0 => Ok(BindAnswer::Accepted),
-            INVALID_CREDENTIALS => Ok(BindAnswer::of_refusal(&result.text)),
+            INVALID_CREDENTIALS => Ok(BindAnswer::from_refusal_text(&result.text)),
             _ => Err(format!("the bind has failed: {result}")),
         }
     }

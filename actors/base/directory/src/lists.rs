@@ -37,8 +37,8 @@ use crate::{DirectorySnapshot, discovery::web_host};
 /// The URL path prefix of the links that members and moderators get, such as the link to unsubscribe.
 pub const LINK_PREFIX: &str = "/list/";
 
-const NOT_ALLOWED: EnhancedCode = EnhancedCode::new(5, 7, 2);
-const LOOP: EnhancedCode = EnhancedCode::new(5, 4, 6);
+const NOT_ALLOWED_STATUS: EnhancedCode = EnhancedCode::new(5, 7, 2);
+const MAIL_LOOP_STATUS: EnhancedCode = EnhancedCode::new(5, 4, 6);
 
 /// A message that was sent to a mailing list, with what is known of its origin.
 pub struct ListPost<'p> {
@@ -168,18 +168,18 @@ impl KnownList {
             // An unauthenticated author gets this refusal whether or not the From address is a member, so that a forger cannot
             // learn who is a member.
             (PostingPolicy::Members, None) => PostVerdict::Refuse(
-                NOT_ALLOWED,
+                NOT_ALLOWED_STATUS,
                 "Only members may post to this list, and neither SPF nor DKIM proves the address in From",
             ),
             (PostingPolicy::Members, Some(author)) if !is_moderator => {
                 match self.member(node, member_number(author)).await? {
                     Some(member) if is_author(&member.address) => PostVerdict::Distribute,
-                    _ => PostVerdict::Refuse(NOT_ALLOWED, "Only members may post to this list"),
+                    _ => PostVerdict::Refuse(NOT_ALLOWED_STATUS, "Only members may post to this list"),
                 }
             }
-            (PostingPolicy::Everybody, None) if self.would_vouch_for(directory, &post) => {
+            (PostingPolicy::Everybody, None) if self.would_make_dmarc_pass(directory, &post) => {
                 PostVerdict::Refuse(
-                    NOT_ALLOWED,
+                    NOT_ALLOWED_STATUS,
                     "From must be one address, and SPF or DKIM must prove it if it is in one of our domains",
                 )
             }
@@ -195,7 +195,7 @@ impl KnownList {
 
     /// Whether the list's DKIM signature and return path could make a post from outside pass DMARC for the address in its From
     /// field.
-    fn would_vouch_for(&self, directory: &DirectorySnapshot, post: &ListPost<'_>) -> bool {
+    fn would_make_dmarc_pass(&self, directory: &DirectorySnapshot, post: &ListPost<'_>) -> bool {
         let is_related = |author: EmailAddress| {
             let [one, other] = [&author, &self.address].map(|address| format!(".{}", address.domain()));
             let names = author.domain().name().zip(self.address.domain().name());
@@ -215,12 +215,18 @@ impl KnownList {
             && !post.header.has("auto-submitted", "auto-generated"))
             || post.header.has("content-type", "multipart/report");
         let (status, reason) = if !directory.has(self.tenant, Feature::Lists) {
-            (NOT_ALLOWED, "This list is disabled")
+            (NOT_ALLOWED_STATUS, "This list is disabled")
         } else if post.header.loops().any(|list| directory.list(&list).is_some()) {
             // Also refuse a post that another local list has distributed. Lists of lists would multiply a post without bound.
-            (LOOP, "A list of this server has distributed this message already")
+            (
+                MAIL_LOOP_STATUS,
+                "A list of this server has distributed this message already",
+            )
         } else if is_bounce || post.header.has("auto-submitted", "auto-replied") {
-            (NOT_ALLOWED, "This list takes no bounces and no automatic replies")
+            (
+                NOT_ALLOWED_STATUS,
+                "This list takes no bounces and no automatic replies",
+            )
         } else {
             return None;
         };
@@ -285,7 +291,7 @@ pub fn memberships(
 
 /// Builds the commands that replace `old` by `new` among the members and moderators of all lists of a tenant. If `new` is `None`,
 /// the commands remove `old`. Does blocking I/O.
-pub(crate) fn plan_replacing(
+pub(crate) fn plan_member_replacement(
     view: &View,
     tenant: TenantId,
     old: &EmailAddress,
@@ -315,7 +321,7 @@ pub(crate) fn plan_replacing(
 
 /// Returns the memberships and moderator roles of an address in a tenant's lists, and the commands that remove them. Does
 /// blocking I/O.
-pub(crate) fn plan_leaving(
+pub(crate) fn plan_leaving_lists(
     view: &View,
     tenant: TenantId,
     address: &EmailAddress,
@@ -336,12 +342,12 @@ pub(crate) fn plan_leaving(
             });
         }
     }
-    Ok((former, plan_replacing(view, tenant, address, None)?))
+    Ok((former, plan_member_replacement(view, tenant, address, None)?))
 }
 
-/// Builds the commands that restore the memberships which [`plan_leaving`] removed, and a warning for each list that no longer
+/// Builds the commands that restore the memberships which [`plan_leaving_lists`] removed, and a warning for each list that no longer
 /// exists. Does blocking I/O.
-pub(crate) fn plan_rejoining(
+pub(crate) fn plan_rejoining_lists(
     view: &View,
     tenant: TenantId,
     address: &EmailAddress,
@@ -388,7 +394,8 @@ pub async fn leave_all(
     member: &EmailAddress,
 ) -> Result<(), Problem> {
     let member = member.clone();
-    let commands = context.read(move |store| plan_replacing(&store.snapshot(), tenant, &member, None));
+    let commands =
+        context.read(move |store| plan_member_replacement(&store.snapshot(), tenant, &member, None));
     propose_all(context, commands.await?).await
 }
 

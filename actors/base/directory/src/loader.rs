@@ -28,46 +28,46 @@ const RECORDS_PER_STEP: usize = if cfg!(test) { 3 } else { 4096 };
 const TENANT_COST_IN_RECORDS: usize = 64;
 
 /// The least number of loading steps (batches of records) before the snapshot is first published, so that a small directory is
-/// never seen incomplete. At startup, loading also goes on for at least [`FIRST_STEPS_TIME`]. Loading ends sooner if the directory
+/// never seen incomplete. At startup, loading also goes on for at least [`STARTUP_LOADING_TIME`]. Loading ends sooner if the directory
 /// is complete.
-const FIRST_STEPS: usize = 2;
-const FIRST_STEPS_TIME: Duration = Duration::from_secs(3);
+const MIN_STEPS_BEFORE_PUBLISHING: usize = 2;
+const STARTUP_LOADING_TIME: Duration = Duration::from_secs(3);
 
 /// The delay before loading a tenant is retried after its database has failed.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// After this many consecutive failures to load a tenant, operations that need all tenants no longer wait for that tenant. The
 /// loader keeps retrying.
-const MAX_FAILURES: u32 = 15;
+const MAX_CONSECUTIVE_FAILURES: u32 = 15;
 
 /// The most on-demand lookups of records that may wait for the loader's lock at once, and so run between two loading steps. Without
 /// a limit, a flood of addresses would keep the directory from loading.
-const MAX_LOOKUPS: usize = 128;
+const MAX_WAITING_LOOKUPS: usize = 128;
 
 /// The lock and the signals that are shared by all tasks that replace the snapshot.
 pub(crate) struct Loader {
-    pub(crate) backlog: Arc<Mutex<Backlog>>,
+    pub(crate) backlog: Arc<Mutex<LoadingBacklog>>,
     pub(crate) lookups: Semaphore,
     pub(crate) has_work: Notify,
-    /// The tenants that keep failing to load: a copy of [`Backlog::stuck`], for callers that must not wait for the lock on the
-    /// backlog.
-    pub(crate) stuck: parking_lot::Mutex<HashSet<TenantId>>,
+    /// The tenants that keep failing to load: a copy of [`LoadingBacklog::failing_tenants`], for callers that must not wait for the
+    /// lock on the backlog.
+    pub(crate) failing_tenants: parking_lot::Mutex<HashSet<TenantId>>,
 }
 
 impl Default for Loader {
     fn default() -> Self {
         Self {
             backlog: Arc::default(),
-            lookups: Semaphore::new(MAX_LOOKUPS),
+            lookups: Semaphore::new(MAX_WAITING_LOOKUPS),
             has_work: Notify::new(),
-            stuck: parking_lot::Mutex::default(),
+            failing_tenants: parking_lot::Mutex::default(),
         }
     }
 }
 
 /// The loading work that remains, and the failures of the tenants that could not be read.
 #[derive(Default)]
-pub(crate) struct Backlog {
+pub(crate) struct LoadingBacklog {
     /// One cursor for each incomplete tenant. Tenants are read round-robin, so that a large tenant does not hold up the small ones.
     cursors: VecDeque<TenantCursor>,
     failed_at: HashMap<TenantId, Instant>,
@@ -76,7 +76,7 @@ pub(crate) struct Backlog {
     started: Option<Instant>,
 }
 
-impl Backlog {
+impl LoadingBacklog {
     /// Begins to load all tenants from the start. After an error the snapshot must be discarded. Does blocking I/O.
     pub(crate) fn new(store: &Store, snapshot: &mut DirectorySnapshot) -> Result<Self, StoreError> {
         let started = Instant::now();
@@ -103,7 +103,7 @@ impl Backlog {
         // Spend extra time on loading before the snapshot is published only at startup. A running node already has records to serve
         // from, and changes are waiting for the loader's lock.
         let time = if snapshot.tenants().is_empty() {
-            FIRST_STEPS_TIME
+            STARTUP_LOADING_TIME
         } else {
             Duration::ZERO
         };
@@ -111,7 +111,8 @@ impl Backlog {
         *self = Self::new(store, snapshot)?;
 
         let mut steps = 0;
-        while (steps < FIRST_STEPS || started.elapsed() < time) && self.step(store, snapshot) {
+        while (steps < MIN_STEPS_BEFORE_PUBLISHING || started.elapsed() < time) && self.step(store, snapshot)
+        {
             steps += 1;
         }
         if !snapshot.is_complete() {
@@ -167,7 +168,7 @@ impl Backlog {
         let failures = self.failures.entry(tenant).or_default();
         *failures += 1;
 
-        if *failures == MAX_FAILURES {
+        if *failures == MAX_CONSECUTIVE_FAILURES {
             let name = snapshot.tenants().get(&tenant).map(|known| known.name.as_str());
             tracing::error!(target: "angarium::directory", %tenant, name, %error, "cannot load the tenant, so its users get temporary errors");
         }
@@ -175,12 +176,12 @@ impl Backlog {
 
     /// The tenants that keep failing to load although their databases (shards) are up. This happens, for example, when a tenant was
     /// moved between shards and a database has lost the commits of that move.
-    pub(crate) fn stuck(&self) -> HashSet<TenantId> {
-        let stuck = self
+    pub(crate) fn failing_tenants(&self) -> HashSet<TenantId> {
+        let failing_tenants = self
             .failures
             .iter()
-            .filter(|(_, failures)| **failures >= MAX_FAILURES);
-        stuck.map(|(tenant, _)| *tenant).collect()
+            .filter(|(_, failures)| **failures >= MAX_CONSECUTIVE_FAILURES);
+        failing_tenants.map(|(tenant, _)| *tenant).collect()
     }
 
     /// Re-reads changed records. If a tenant's shard is down, its changes are postponed and the tenant becomes incomplete, so that
@@ -191,12 +192,12 @@ impl Backlog {
         snapshot: &mut DirectorySnapshot,
         changes: &[Change],
     ) -> Result<(), StoreError> {
-        let stuck = self.stuck();
+        let failing_tenants = self.failing_tenants();
         let mut readable = Vec::new();
         let mut postponed = Vec::new();
         for change in changes {
             let tenant = tenant_of_change(change);
-            if tenant == SYSTEM_TENANT || (store.is_available(tenant) && !stuck.contains(&tenant)) {
+            if tenant == SYSTEM_TENANT || (store.is_available(tenant) && !failing_tenants.contains(&tenant)) {
                 readable.push(change.clone());
             } else {
                 postponed.push(change.clone());

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The caller who asks for the login state of accounts, and the time of the request.
-pub(crate) struct Viewer {
+pub(crate) struct LoginStateViewer {
     caller: Caller,
     /// The snapshot against which invitations are checked. `None` if the server is not running, in which case no invitation can be
     /// used anyway.
@@ -29,7 +29,7 @@ pub(crate) struct Viewer {
     now: Timestamp,
 }
 
-impl Viewer {
+impl LoginStateViewer {
     pub(crate) fn new(context: &AdminContext, caller: &Caller) -> Self {
         Self {
             caller: caller.clone(),
@@ -58,7 +58,7 @@ impl LoginState {
     /// Reads the login state of an account from the store. Does blocking I/O.
     pub(crate) fn read(
         view: &View,
-        viewer: &Viewer,
+        viewer: &LoginStateViewer,
         (tenant, id): (TenantId, AccountId),
         account: &Account,
         profile: &Profile,

@@ -78,7 +78,7 @@ fn site_host(site: &str) -> Option<DomainName> {
 
 /// Whether a sender does not belong to the web site that a masked address was made for. Always false for a masked address without a
 /// site.
-fn is_stranger(mask: &Mask, sender: &EmailAddress) -> bool {
+fn is_sender_outside_site(mask: &Mask, sender: &EmailAddress) -> bool {
     site_host(&mask.settings.site)
         .is_some_and(|site| !spam_signals::is_same_site(site.as_str(), &sender.domain().to_string()))
 }

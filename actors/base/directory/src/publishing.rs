@@ -64,7 +64,7 @@ pub(crate) fn send_changes(keeper: &Address<Msg>, feed: Feed) {
         Feed::Committed(group) => {
             let changes = group.iter().flat_map(|committed| &committed.changes);
             let changes: Vec<Change> = changes
-                .filter(|change| is_of_directory(change))
+                .filter(|change| affects_directory(change))
                 .cloned()
                 .collect();
             if changes.is_empty() {
@@ -78,7 +78,7 @@ pub(crate) fn send_changes(keeper: &Address<Msg>, feed: Feed) {
     let _ = keeper.cast(message);
 }
 
-const fn is_of_directory(change: &Change) -> bool {
+const fn affects_directory(change: &Change) -> bool {
     matches!(
         change,
         Change::Tenant(_)

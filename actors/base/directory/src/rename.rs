@@ -152,7 +152,7 @@ pub fn commands(
     to: EmailAddress,
     keeps_alias: bool,
 ) -> Result<Vec<Command>, Problem> {
-    let Renaming {
+    let RenamePlan {
         command, mut lists, ..
     } = plan_renaming(store, from, to, keeps_alias)?;
     lists.insert(0, Command::RenameAccount(command));
@@ -194,7 +194,7 @@ pub async fn note_former_address(
 }
 
 /// The planned changes for renaming an account.
-struct Renaming {
+struct RenamePlan {
     command: RenameAccount,
     /// The commands that update the members and moderators of mailing lists.
     lists: Vec<Command>,
@@ -211,7 +211,7 @@ fn plan_renaming(
     from: &EmailAddress,
     to: EmailAddress,
     keeps_alias: bool,
-) -> Result<Renaming, Problem> {
+) -> Result<RenamePlan, Problem> {
     let FoundAccount {
         tenant, id, record, ..
     } = find_in(store, from)?;
@@ -237,17 +237,17 @@ fn plan_renaming(
         Some(AddressOwner::Alias(_) | AddressOwner::List(_)) => return Err(address_taken(&to)),
     };
 
-    let aliases = following_aliases(&owners, &key, &to);
+    let aliases = plan_alias_updates(&owners, &key, &to);
     let mut domains = Vec::new();
     directory::domains(&snapshot, tenant, |domain| {
         if domain.catch_all.is_some_and(|all| all.lookup_key() == key) {
             domains.push(domain.name);
         }
     })?;
-    check_count(&aliases, &domains)?;
+    check_reference_count(&aliases, &domains)?;
 
     let other_senders = other_senders(store, tenant, id, &key)?;
-    let lists = crate::lists::plan_replacing(&snapshot, tenant, &from, Some(&to))?;
+    let lists = crate::lists::plan_member_replacement(&snapshot, tenant, &from, Some(&to))?;
     let command = RenameAccount {
         tenant,
         account: id,
@@ -257,7 +257,7 @@ fn plan_renaming(
         aliases,
         domains,
     };
-    Ok(Renaming {
+    Ok(RenamePlan {
         command,
         lists,
         takes_alias,
@@ -279,7 +279,7 @@ fn check_same_tenant(view: &View, tenant: TenantId, to: &EmailAddress) -> Result
 
 /// The aliases that have the normalised address `key` as a target, each with the targets that it will have after that address is
 /// renamed to `to`.
-fn following_aliases(
+fn plan_alias_updates(
     owners: &HashMap<String, (EmailAddress, AddressOwner)>,
     key: &str,
     to: &EmailAddress,
@@ -314,7 +314,7 @@ fn following_aliases(
     aliases
 }
 
-fn check_count(aliases: &[FollowingAlias], domains: &[DomainName]) -> Result<(), Problem> {
+fn check_reference_count(aliases: &[FollowingAlias], domains: &[DomainName]) -> Result<(), Problem> {
     if aliases.len().max(domains.len()) > MAX_FOLLOWING {
         return Err(Problem::failed(format!(
             "{} aliases and {} catch-all addresses refer to the account; at most {MAX_FOLLOWING} of each can be changed",

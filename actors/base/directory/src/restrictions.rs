@@ -72,7 +72,7 @@ impl Word for Networks {
     }
 }
 
-fn with_commas(networks: &[Network]) -> String {
+fn join_with_commas(networks: &[Network]) -> String {
     Vec::from_iter(networks.iter().map(ToString::to_string)).join(",")
 }
 
@@ -101,7 +101,7 @@ impl RestrictionEdit {
     ) -> Result<Self, Problem> {
         let edit = Self::begin_or_replace(context, tenant, account).await?;
         if matches!(edit.before, StoredRestrictions::Damaged) {
-            return Err(Problem::failed(DAMAGED));
+            return Err(Problem::failed(DAMAGED_RECORD_MESSAGE));
         }
         Ok(edit)
     }
@@ -176,7 +176,7 @@ impl RestrictionEdit {
     }
 }
 
-const DAMAGED: &str =
+const DAMAGED_RECORD_MESSAGE: &str =
     "the restrictions of this account are damaged; replace them by giving both options of `account set`";
 
 /// Ban an account from sending, or limit its password to certain networks; what is not given stays as it is
@@ -247,7 +247,7 @@ impl Operation for AccountSet {
         if let Some(Arg(Networks(networks))) = self.password_networks {
             undo += &format!(
                 " --password-networks {}",
-                argument(&with_commas(&edit.after.password_networks))
+                argument(&join_with_commas(&edit.after.password_networks))
             );
 
             if networks.is_empty() {
@@ -255,7 +255,7 @@ impl Operation for AccountSet {
             } else {
                 effects.push(format!(
                     "let the password of {address} work only from {}",
-                    with_commas(&networks)
+                    join_with_commas(&networks)
                 ));
                 notes.push("this applies to new logins with that password; open sessions, app passwords and passkeys go on".to_owned());
             }

@@ -76,7 +76,7 @@ pub struct DirectorySnapshot {
     /// For each tenant, the group that owns its public folders.
     public_owners: HashTrieMapSync<TenantId, AccountId>,
     /// How many people of a tenant have each full name. The key is a hash of the normalised name.
-    names: HashTrieMapSync<(TenantId, names::Shape), u32>,
+    names: HashTrieMapSync<(TenantId, names::NameHash), u32>,
     /// For each domain, the local parts of its wildcard aliases (those with `*`), the longest first.
     patterns: HashTrieMapSync<DomainName, Vec<String>>,
     policy: PolicyIndex,
@@ -300,14 +300,18 @@ impl DirectorySnapshot {
     fn find_by_login_name(&self, name: &str) -> Option<(AccountId, &DirectoryAccount)> {
         match self.addresses.get(name)? {
             AddressOwner::Account(id) => Some((*id, self.accounts.get(id)?)),
-            AddressOwner::Alias(targets) => self.renamed_from(name, targets),
+            AddressOwner::Alias(targets) => self.find_renamed_account(name, targets),
             AddressOwner::List(_) => None,
         }
     }
 
     /// Finds the account that had the address `name` before it was renamed. `targets` are the targets of the alias that now has
     /// that address, and must consist of only that account.
-    fn renamed_from(&self, name: &str, targets: &[EmailAddress]) -> Option<(AccountId, &DirectoryAccount)> {
+    fn find_renamed_account(
+        &self,
+        name: &str,
+        targets: &[EmailAddress],
+    ) -> Option<(AccountId, &DirectoryAccount)> {
         let [target] = targets else { return None };
         let AddressOwner::Account(id) = self.addresses.get(&target.lookup_key())? else {
             return None;

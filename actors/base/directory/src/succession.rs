@@ -143,7 +143,9 @@ impl Handover {
         let address = address.clone();
         let read = context.read(move |store| {
             let view = store.snapshot();
-            if is_last_holder(&view, tenant, account, &address)? && !snapshot.lives_elsewhere(&address) {
+            if is_last_holder(&view, tenant, account, &address)?
+                && !snapshot.is_delivered_without_account(&address)
+            {
                 self.remove_from_aliases(&view, &snapshot, tenant, &address)?;
                 self.note_forwardings(&view, &snapshot, tenant, &address)?;
             }
@@ -201,7 +203,7 @@ pub(crate) fn plan_expiry(
     address: &EmailAddress,
 ) -> Result<Vec<Command>, Problem> {
     let mut handover = Handover::default();
-    if is_last_holder(view, tenant, account, address)? && !snapshot.lives_elsewhere(address) {
+    if is_last_holder(view, tenant, account, address)? && !snapshot.is_delivered_without_account(address) {
         handover.remove_from_aliases(view, snapshot, tenant, address)?;
     }
     for note in &handover.notes {
@@ -266,7 +268,7 @@ impl Handover {
         directory::domains(view, tenant, |domain| {
             if domain
                 .catch_all
-                .is_some_and(|catch_all| snapshot.stands_for(&catch_all, address))
+                .is_some_and(|catch_all| snapshot.is_variant_of(&catch_all, address))
             {
                 self.notes.push(format!(
                     "the catch-all of {} no longer leads to {address}{instead}",
@@ -293,7 +295,10 @@ impl Handover {
         address: &EmailAddress,
         instead: &str,
     ) {
-        if !targets.iter().any(|target| snapshot.stands_for(target, address)) {
+        if !targets
+            .iter()
+            .any(|target| snapshot.is_variant_of(target, address))
+        {
             return;
         }
 
@@ -303,7 +308,7 @@ impl Handover {
             .map_or(targets, <[_]>::to_vec);
         let others = before
             .iter()
-            .filter(|target| !snapshot.stands_for(target, address));
+            .filter(|target| !snapshot.is_variant_of(target, address));
         let mut after: Vec<EmailAddress> = others.cloned().collect();
         if after.len() == before.len() || self.kept_aliases.contains(&alias.lookup_key()) {
             return;
@@ -343,7 +348,7 @@ impl Handover {
                 continue;
             };
             for identity in record.identities {
-                if matches!(&identity, Identity::Address(sender) if snapshot.stands_for(sender, address)) {
+                if matches!(&identity, Identity::Address(sender) if snapshot.is_variant_of(sender, address)) {
                     self.notes.push(format!(
                         "{} may no longer send as {address}, unless you allow that again (`account identity add`)",
                         record.address
@@ -374,7 +379,7 @@ impl Handover {
         {
             for rule in script::mail_rules(view, tenant, account)?.rules {
                 if let RuleAction::Forward { to, .. } = rule.action
-                    && EmailAddress::parse_utf8(&to).is_ok_and(|to| snapshot.stands_for(&to, address))
+                    && EmailAddress::parse_utf8(&to).is_ok_and(|to| snapshot.is_variant_of(&to, address))
                     && let Some(owner) = snapshot.address(account)
                 {
                     self.notes.push(format!(

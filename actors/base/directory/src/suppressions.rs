@@ -31,13 +31,13 @@ use super::{
 };
 
 /// How long an address is suppressed after its first hard bounce. The time is short, because servers make mistakes.
-const FIRST_TERM: Duration = Duration::from_secs(24 * 60 * 60);
+const FIRST_BOUNCE_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
 /// How long an address is suppressed after a repeated hard bounce, or after a complaint.
-const LONG_TERM: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const REPEAT_OR_COMPLAINT_DURATION: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// How many entries `suppression list` shows by default. [`MAX_LIMIT`] is the most that it shows.
-const DEFAULT_LIMIT: u64 = 100;
-const MAX_LIMIT: u64 = 10_000;
+/// How many entries `suppression list` shows by default. [`MAX_LISTED_ENTRIES`] is the most that it shows.
+const DEFAULT_LISTED_ENTRIES: u64 = 100;
+const MAX_LISTED_ENTRIES: u64 = 10_000;
 
 /// Whether an enhanced status code is a hard bounce: the address does not exist or is disabled. RFC 3463 §3.2, §3.3, RFC 7505 §4.2
 pub const fn is_for_good(status: EnhancedCode) -> bool {
@@ -89,7 +89,11 @@ pub async fn suppress(node: &Node, tenant: TenantId, address: &EmailAddress, rea
         .as_ref()
         .is_some_and(|before| before.until.is_some_and(|end| end <= now));
     let is_first_refusal = reason.kind == ReasonKind::Refused && !is_repeated;
-    let term = if is_first_refusal { FIRST_TERM } else { LONG_TERM };
+    let term = if is_first_refusal {
+        FIRST_BOUNCE_DURATION
+    } else {
+        REPEAT_OR_COMPLAINT_DURATION
+    };
     let until = now + term;
     if before.is_some_and(|before| before.holds(now) && before.until.is_none_or(|end| end >= until)) {
         return;
@@ -147,7 +151,10 @@ impl Operation for SuppressionList {
     type Answer = Page<SuppressionRow>;
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
-        let limit = self.limit.unwrap_or(DEFAULT_LIMIT).clamp(1, MAX_LIMIT) as usize;
+        let limit = self
+            .limit
+            .unwrap_or(DEFAULT_LISTED_ENTRIES)
+            .clamp(1, MAX_LISTED_ENTRIES) as usize;
         let now = context.clock.steady();
         let wanted = self.address.map(|address| address.lookup_key());
         let is_wanted = move |name: &String| wanted.as_ref().is_none_or(|wanted| wanted == name);
@@ -328,9 +335,9 @@ mod tests {
                 .unwrap();
             entry.until.unwrap().since(entry.since)
         };
-        assert_eq!(term(ReasonKind::Refused).await, FIRST_TERM);
+        assert_eq!(term(ReasonKind::Refused).await, FIRST_BOUNCE_DURATION);
         // A bounce of a message that was already on its way does not count as a repeated bounce.
-        assert_eq!(term(ReasonKind::Refused).await, FIRST_TERM);
+        assert_eq!(term(ReasonKind::Refused).await, FIRST_BOUNCE_DURATION);
         let ended = Suppression {
             since: Timestamp::EPOCH,
             until: Some(Timestamp::from_secs(1)),
@@ -344,6 +351,6 @@ mod tests {
                 .await
                 .is_none()
         );
-        assert_eq!(term(ReasonKind::Refused).await, LONG_TERM);
+        assert_eq!(term(ReasonKind::Refused).await, REPEAT_OR_COMPLAINT_DURATION);
     }
 }

@@ -13,7 +13,7 @@ use store::{
 };
 
 /// How long an account stays flagged as possibly compromised. This equals the window in which new recipients are counted.
-const TERM: Duration = Duration::from_hours(24);
+const SUSPICION_DURATION: Duration = Duration::from_hours(24);
 
 /// Builds the command that flags an account as possibly compromised for one day.
 ///
@@ -24,7 +24,9 @@ pub fn mark(tenant: TenantId, account: AccountId, now: Timestamp) -> Result<Comm
         &TRACKED,
         tenant,
         &record_name(account),
-        &Tracked { expires: now + TERM },
+        &Tracked {
+            expires: now + SUSPICION_DURATION,
+        },
     )
     .map(Command::Save)
 }

@@ -47,7 +47,7 @@ pub async fn count_connections(context: &AdminContext, owner: Owner) -> usize {
 
 fn count_connections_here(directory: &Directory, owner: Owner) -> usize {
     let snapshot = directory.snapshot();
-    directory.open_credentials.count(|account| match owner {
+    directory.connection_credentials.count(|account| match owner {
         Owner::Account(id) => account == id,
         Owner::Tenant(id) => snapshot.tenant(account) == Some(id),
     })

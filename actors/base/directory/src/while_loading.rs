@@ -161,8 +161,10 @@ impl Directory {
         let mut missing = snapshot
             .incomplete_tenants()
             .filter(|tenant| !snapshot.is_loaded(*tenant));
-        let stuck = self.loader.stuck.lock();
-        missing.any(|tenant| is_main_down || (node.store.is_available(tenant) && !stuck.contains(&tenant)))
+        let failing_tenants = self.loader.failing_tenants.lock();
+        missing.any(|tenant| {
+            is_main_down || (node.store.is_available(tenant) && !failing_tenants.contains(&tenant))
+        })
     }
 
     /// Waits until `tenant` is loaded. If `tenant` is `None`, waits until the directory is no longer [loading](Self::is_loading).

@@ -94,7 +94,11 @@ pub async fn check_new(
 
     let mut what = format!("add the {kind} {address}");
     match find_domain(context, domain).await {
-        Ok((tenant, _)) => context.read(move |store| check_room(store, tenant)).await?,
+        Ok((tenant, _)) => {
+            context
+                .read(move |store| check_account_limit(store, tenant))
+                .await?
+        }
         Err(_) => what += &format!(" and the new domain {domain}"),
     }
     let ended = Handover::plan(context, address, None).await?.commands.len();
@@ -108,7 +112,7 @@ pub async fn check_new(
 
 /// Checks that the tenant's plan allows one more account. The store checks this too, but a dry run needs the answer without a
 /// write. Does blocking I/O.
-fn check_room(store: &Store, tenant: TenantId) -> Result<(), Problem> {
+fn check_account_limit(store: &Store, tenant: TenantId) -> Result<(), Problem> {
     let view = store.snapshot();
     let accounts = directory::tenant_state(&view, tenant)?.map_or(0, |state| state.accounts);
     let room = plan(&view, tenant)?.check_room(Resource::Accounts, accounts);

@@ -48,7 +48,7 @@ impl Operation for AccountDelete {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
         let account = find(context, &self.address).await?;
         let address = account.record.address.clone();
-        check_not_held(context, account.tenant, account.id, &address).await?;
+        check_no_legal_hold(context, account.tenant, account.id, &address).await?;
         let retention = context.config().store.undelete_accounts;
         let is_kept = !self.now && !retention.is_zero() && has_format_level(context).await?;
 
@@ -135,7 +135,7 @@ pub async fn prepare_deletion(context: &AdminContext, account: FoundAccount) -> 
 
     // Check for a legal hold now. The store checks too, but by then the account would already have been removed from its mailing
     // lists.
-    check_not_held(context, tenant, id, &address).await?;
+    check_no_legal_hold(context, tenant, id, &address).await?;
 
     // An account that is already soft-deleted has left its lists, and its address may belong to another account by now.
     let is_retired = context.read(move |store| people::deleted_account(&store.snapshot(), tenant, id));
@@ -152,7 +152,7 @@ pub async fn prepare_deletion(context: &AdminContext, account: FoundAccount) -> 
     }))
 }
 
-async fn check_not_held(
+async fn check_no_legal_hold(
     context: &AdminContext,
     tenant: TenantId,
     id: AccountId,

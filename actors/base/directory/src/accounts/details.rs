@@ -26,7 +26,7 @@ use super::lookup::{FoundAccount, find_in};
 use crate::{
     DirectorySnapshot, current_snapshot,
     listing::{AddressSource, Listing},
-    login_state::{LoginState, Viewer, is_shell_reader},
+    login_state::{LoginState, LoginStateViewer, is_shell_reader},
     restrictions::Sending,
     snapshot::index::AddressKind,
 };
@@ -61,7 +61,7 @@ impl Operation for AccountList {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let caller = call.caller.clone();
-        let viewer = Viewer::new(context, &caller);
+        let viewer = LoginStateViewer::new(context, &caller);
         let source = AddressSource::new(context, &[AddressKind::Account]).await;
         let read = move |store: &Store| {
             let view = store.snapshot();
@@ -78,7 +78,7 @@ impl Operation for AccountList {
 /// records are missing or damaged. Does blocking I/O.
 fn read_account_row(
     view: &View,
-    viewer: &Viewer,
+    viewer: &LoginStateViewer,
     tenant: TenantId,
     tenant_name: Option<String>,
     owner: &AddressOwner,
@@ -185,7 +185,7 @@ impl Operation for AccountShow {
     type Answer = AccountDetails;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<AccountDetails, Problem> {
-        let viewer = Viewer::new(context, &call.caller);
+        let viewer = LoginStateViewer::new(context, &call.caller);
         let records = context
             .read(move |store| AccountRecords::read(store, &viewer, &self.address))
             .await?;
@@ -207,7 +207,7 @@ struct AccountRecords {
 
 impl AccountRecords {
     /// Reads the records of the account with this address. Does blocking I/O.
-    fn read(store: &Store, viewer: &Viewer, address: &EmailAddress) -> Result<Self, Problem> {
+    fn read(store: &Store, viewer: &LoginStateViewer, address: &EmailAddress) -> Result<Self, Problem> {
         let found = find_in(store, address)?;
         let FoundAccount { tenant, id, .. } = found;
         let view = store.snapshot();
@@ -286,7 +286,7 @@ impl AccountRecords {
             vacation_paused: rules.vacation.is_some() && is_suspended && !absence.replies,
             scripts: scripts.names.len(),
             active_script: scripts.active.is_some(),
-            turned_off: turned_off_for(snapshot, tenant),
+            turned_off: disabled_feature_names(snapshot, tenant),
             created: record.created.into(),
             suspended: record.suspended.map(|suspension| suspension.since.into()),
             incoming_mail: match record.suspended {
@@ -338,7 +338,7 @@ fn describe_password(record: &records::Account, profile: &Profile) -> &'static s
     }
 }
 
-fn turned_off_for(snapshot: &DirectorySnapshot, tenant: TenantId) -> Vec<&'static str> {
+fn disabled_feature_names(snapshot: &DirectorySnapshot, tenant: TenantId) -> Vec<&'static str> {
     let features = SelfService::ALL.iter();
     let turned_off = features.filter(|feature| !snapshot.allows(tenant, **feature));
     turned_off.map(|feature| feature.word()).collect()

@@ -16,7 +16,7 @@ use store::{
 use super::{Destination, find_alias};
 use crate::{
     Resolution,
-    addresses::{as_arguments, check_new_alias, commit_address, note_unknown_targets},
+    addresses::{check_new_alias, commit_address, format_address_arguments, note_unknown_targets},
     argument, current_snapshot,
     listing::{AddressSource, Listing},
     make,
@@ -90,7 +90,7 @@ impl Operation for AliasDelete {
             [] => format!("no longer discard mail for {address}"),
             _ => format!(
                 "no longer forward mail for {address} to {}",
-                as_arguments(&targets)
+                format_address_arguments(&targets)
             ),
         };
         let words = Destination::arguments(&targets);

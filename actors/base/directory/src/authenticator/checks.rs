@@ -67,7 +67,7 @@ impl StoredPassword {
 }
 
 /// The result of a hash comparison in which the password was right.
-pub(super) struct Verified {
+pub(super) struct VerifiedPassword {
     pub(super) stored: StoredPassword,
     /// A new Argon2id hash of the password, if the stored hash was imported from other software and may be replaced.
     replacement: Option<Password>,
@@ -80,11 +80,11 @@ pub(super) fn compare(
     password: &Secret,
     decoy: &PasswordHash,
     auth: &AuthConfig,
-) -> Option<Verified> {
+) -> Option<VerifiedPassword> {
     let prepared = saslprep::for_hash(password.clone());
     match stored {
         Some(stored) if !stored.hash.is_imported() => {
-            return stored.hash.verify(&prepared).then_some(Verified {
+            return stored.hash.verify(&prepared).then_some(VerifiedPassword {
                 stored,
                 replacement: None,
             });
@@ -94,7 +94,7 @@ pub(super) fn compare(
             let replacement = is_replaced
                 .then(|| hash_with(auth, password))
                 .and_then(Result::ok);
-            return Some(Verified {
+            return Some(VerifiedPassword {
                 stored,
                 replacement: replacement.map(|(password, _)| password),
             });
@@ -107,7 +107,7 @@ pub(super) fn compare(
     None
 }
 
-impl Verified {
+impl VerifiedPassword {
     /// Replaces a password hash that was imported from other software by the new hash, if one was computed. If the write fails, the
     /// login still succeeds, and the next login retries.
     pub(super) async fn replace_hash(self, directory: &Directory) -> StoredPassword {

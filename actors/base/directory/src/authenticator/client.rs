@@ -9,11 +9,11 @@ use super::{LoginAttempt, Msg, PasswordResult};
 use crate::{Directory, credentials::CredentialRef};
 
 /// Timeout for an answer of the authenticator, which includes the time in its queue and the delay of a refusal. It is shorter than
-/// the time limit within which a connection actor must handle one message.
+/// the time limit within which a session must handle one command of its client.
 pub const ANSWER_LIMIT: Duration = Duration::from_secs(45);
 
 /// The most times that a right password is verified again because its account changed during the verification.
-const MAX_ROUNDS: usize = 3;
+const MAX_VERIFY_ATTEMPTS: usize = 3;
 
 /// Why a login with a password is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub async fn verify_password(
         snapshot.password_credential(account, app_password.as_ref())
     };
 
-    for _ in 0..MAX_ROUNDS {
+    for _ in 0..MAX_VERIFY_ATTEMPTS {
         let before = current_credential();
         let verify = |reply| Msg::Verify {
             attempt: attempt.clone(),

@@ -7,7 +7,7 @@ use auth::throttle::PeerPrefix;
 use parking_lot::Mutex;
 
 /// The limit for one network is this many times the limit for one IP address.
-const NETWORK_FACTOR: u32 = 4;
+const NETWORK_LIMIT_MULTIPLIER: u32 = 4;
 
 /// A pool of login permits. Clones share the pool.
 #[derive(Clone)]
@@ -64,7 +64,7 @@ impl LoginPermits {
             Some([PeerPrefix::address(peer), PeerPrefix::network(peer)])
         };
         if let Some(sources) = &sources {
-            let limits = [per_address, per_address.saturating_mul(NETWORK_FACTOR)];
+            let limits = [per_address, per_address.saturating_mul(NETWORK_LIMIT_MULTIPLIER)];
             let count = |source| issued.by_source.get(source).copied().unwrap_or(0);
             if issued.all >= unknown
                 || sources

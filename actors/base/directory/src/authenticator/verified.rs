@@ -6,7 +6,7 @@ use auth::PasswordCache;
 use parking_lot::{Mutex, MutexGuard};
 
 /// The most verified passwords that are cached. Each takes about 100 bytes.
-const MAX_CACHED: usize = 100_000;
+const MAX_CACHED_PASSWORDS: usize = 100_000;
 
 /// A handle to the cache of verified passwords. Clones share the cache.
 #[derive(Clone, Debug)]
@@ -16,7 +16,7 @@ impl Default for VerifiedPasswords {
     fn default() -> Self {
         Self(Arc::new(Mutex::new(PasswordCache::new(
             rand::random(),
-            MAX_CACHED,
+            MAX_CACHED_PASSWORDS,
         ))))
     }
 }

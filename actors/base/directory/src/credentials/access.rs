@@ -10,7 +10,7 @@ use runtime::admin::{AdminContext, Caller};
 pub use store::record::restriction::{McpScope, Restriction};
 
 pub use self::value::Access;
-pub(crate) use self::value::{CHANGING, READING};
+pub(crate) use self::value::{READ_RIGHTS, WRITE_RIGHTS};
 use crate::Directory;
 
 /// What the credential of an operation's caller may do within its account.

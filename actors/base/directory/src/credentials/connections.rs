@@ -25,7 +25,7 @@ pub use super::registry::Holder;
 use super::{
     CredentialRef, Ended,
     access::Access,
-    registry::{Entry, OpenCredentials},
+    registry::{ConnectionCredentialRegistry, Entry},
 };
 use crate::Directory;
 
@@ -36,18 +36,18 @@ pub const CUT_OFF_LIMIT: Duration = Duration::from_secs(30);
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The pause after a round of checks lasts this many times as long as the round took, which bounds the CPU time of the checks.
-const PAUSE_FACTOR: u32 = 20;
+const PAUSE_TO_WORK_RATIO: u32 = 20;
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// How many credentials are checked before the task yields to other tasks.
-const CHECKED_AT_ONCE: usize = 1024;
+const CHECKS_BETWEEN_YIELDS: usize = 1024;
 
 /// The credential of one connection. The credential is watched until this value is dropped.
 pub struct HeldCredential {
     entry: Arc<Entry>,
     access: Access,
     number: u64,
-    all: Arc<OpenCredentials>,
+    all: Arc<ConnectionCredentialRegistry>,
 }
 
 impl HeldCredential {
@@ -123,7 +123,7 @@ impl Directory {
         holder: Weak<dyn Holder>,
     ) -> HeldCredential {
         let access = self.snapshot.load().access_of(&credential);
-        let all = Arc::clone(&self.open_credentials);
+        let all = Arc::clone(&self.connection_credentials);
         let number = all.next_number.fetch_add(1, Relaxed);
         let entry = Arc::new(Entry {
             credential,
@@ -147,21 +147,25 @@ pub(crate) async fn watch(node: Node, directory: Directory) {
     let mut cut_off_since = HashMap::new();
     loop {
         let began = Instant::now();
-        cut_off_since = check_all(&node, &directory, &cut_off_since).await;
+        cut_off_since = check_all_connections(&node, &directory, &cut_off_since).await;
 
-        sleep((began.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE)).await;
-        let _elapsed = timeout(CHECK_INTERVAL, directory.open_credentials.changed.notified()).await;
+        sleep((began.elapsed() * PAUSE_TO_WORK_RATIO).min(MAX_PAUSE)).await;
+        let _elapsed = timeout(
+            CHECK_INTERVAL,
+            directory.connection_credentials.changed.notified(),
+        )
+        .await;
     }
 }
 
 /// Checks the credentials of all open connections once. Returns, for each tenant with connections whose data this node cannot
 /// reach, the time at which the outage was first seen. `cut_off_before` is the result of the previous call.
-async fn check_all(
+async fn check_all_connections(
     node: &Node,
     directory: &Directory,
     cut_off_before: &HashMap<TenantId, Instant>,
 ) -> HashMap<TenantId, Instant> {
-    let entries = Vec::from_iter(directory.open_credentials.entries.lock().values().cloned());
+    let entries = Vec::from_iter(directory.connection_credentials.entries.lock().values().cloned());
     // Take the snapshot after listing the connections. An earlier snapshot might lack the password of a connection that has just
     // logged in.
     let snapshot = directory.snapshot();
@@ -169,7 +173,7 @@ async fn check_all(
     let is_node_cut_off = node.unready().is_some();
 
     let mut cut_off_since = HashMap::new();
-    for chunk in entries.chunks(CHECKED_AT_ONCE) {
+    for chunk in entries.chunks(CHECKS_BETWEEN_YIELDS) {
         for entry in chunk {
             let Some(holder) = entry.holder.upgrade() else {
                 continue;

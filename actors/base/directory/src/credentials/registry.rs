@@ -26,14 +26,14 @@ pub trait Holder: Send + Sync {
 
 /// The registry of the credentials with which this process's open connections have logged in.
 #[derive(Default)]
-pub(crate) struct OpenCredentials {
+pub(crate) struct ConnectionCredentialRegistry {
     pub(super) entries: Mutex<HashMap<u64, Arc<Entry>>>,
     pub(super) next_number: AtomicU64,
     /// Notified whenever a new snapshot is published, so that all credentials are checked again.
     pub(crate) changed: Notify,
 }
 
-impl OpenCredentials {
+impl ConnectionCredentialRegistry {
     /// Counts the open connections whose credential is still valid, and for whose account the predicate `is_meant` returns true.
     pub(crate) fn count(&self, is_meant: impl Fn(AccountId) -> bool) -> usize {
         let entries = self.entries.lock();

@@ -31,7 +31,7 @@ use store::{
 pub use self::details::RestrictionDetails;
 use super::{
     CredentialSource, Fingerprint,
-    access::{CHANGING, McpScope, READING, Restriction},
+    access::{McpScope, READ_RIGHTS, Restriction, WRITE_RIGHTS},
 };
 use crate::{commit, current_snapshot, require_level};
 
@@ -123,10 +123,10 @@ impl RestrictionOptions {
     /// Whether any restricting option is given, so that the new credential will be restricted.
     #[must_use]
     pub const fn is_given(&self) -> bool {
-        !self.folder.is_empty() || self.has_more_than_folders()
+        !self.folder.is_empty() || self.has_non_folder_options()
     }
 
-    const fn has_more_than_folders(&self) -> bool {
+    const fn has_non_folder_options(&self) -> bool {
         self.read_only
             || self.drafts
             || !self.send_from.is_empty()
@@ -163,7 +163,7 @@ impl RestrictionOptions {
             return Ok(None);
         }
 
-        let rights = if self.read_only { READING } else { CHANGING };
+        let rights = if self.read_only { READ_RIGHTS } else { WRITE_RIGHTS };
         let restriction = self.resolve(context, owner, |_| rights).await?;
         Ok(Some(restriction))
     }
@@ -270,9 +270,9 @@ impl TokenRestrictionOptions {
         let organizes = has(McpScope::Organize);
         let rights_to = move |entry: &MailboxEntry| {
             if organizes && !has_side_effects(entry) {
-                CHANGING
+                WRITE_RIGHTS
             } else {
-                READING
+                READ_RIGHTS
             }
         };
 
@@ -290,7 +290,7 @@ impl TokenRestrictionOptions {
         if !reads && (self.all_folders || self.names_folders()) {
             return refuse("folders are only for an assistant with the scope read", "mcp");
         }
-        if self.common.has_more_than_folders() {
+        if self.common.has_non_folder_options() {
             return refuse("a token for MCP takes only its scopes and its folders", "mcp");
         }
         if reads && self.all_folders == self.names_folders() {

@@ -56,10 +56,10 @@ impl RoleName {
             Self::TenantAdmin => {
                 const { Scopes::ALL.without(Scopes::of(&[ServerRead, ServerWrite, TenantsWrite])) }
             }
-            Self::DomainAdmin => DOMAIN_ADMIN,
-            Self::HelpDesk => HELP_DESK,
-            Self::Auditor => AUDITOR,
-            Self::Owner => OWNER,
+            Self::DomainAdmin => DOMAIN_ADMIN_SCOPES,
+            Self::HelpDesk => HELP_DESK_SCOPES,
+            Self::Auditor => AUDITOR_SCOPES,
+            Self::Owner => OWNER_SCOPES,
         }
     }
 
@@ -67,8 +67,8 @@ impl RoleName {
     #[must_use]
     pub const fn scopes(self) -> Scopes {
         match self {
-            Self::Owner => OWNER,
-            Self::Auditor => AUDITOR,
+            Self::Owner => OWNER_SCOPES,
+            Self::Auditor => AUDITOR_SCOPES,
             _ => self
                 .possible_scopes()
                 .without(Scopes::MAIL)
@@ -77,7 +77,7 @@ impl RoleName {
     }
 }
 
-const DOMAIN_ADMIN: Scopes = Scopes::of(&[
+const DOMAIN_ADMIN_SCOPES: Scopes = Scopes::of(&[
     DomainsRead,
     DomainsWrite,
     AccountsRead,
@@ -91,7 +91,7 @@ const DOMAIN_ADMIN: Scopes = Scopes::of(&[
     MailWrite,
     MailSend,
 ]);
-const HELP_DESK: Scopes = Scopes::of(&[
+const HELP_DESK_SCOPES: Scopes = Scopes::of(&[
     DomainsRead,
     AccountsRead,
     PasswordsWrite,
@@ -100,8 +100,8 @@ const HELP_DESK: Scopes = Scopes::of(&[
     TrailsRead,
 ]);
 pub(super) const ARCHIVE_SCOPES: Scopes = Scopes::of(&[ArchiveRead]);
-const AUDITOR: Scopes = Scopes::of(&[ArchiveRead, AuditRead, TokensRead, TokensWrite]);
-const OWNER: Scopes = Scopes::of(&[
+const AUDITOR_SCOPES: Scopes = Scopes::of(&[ArchiveRead, AuditRead, TokensRead, TokensWrite]);
+const OWNER_SCOPES: Scopes = Scopes::of(&[
     AccountsRead,
     PasswordsWrite,
     TokensRead,

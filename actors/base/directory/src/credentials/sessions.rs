@@ -77,7 +77,7 @@ pub fn keeps_role(
 
     // Count only uses of the role that were made under this request's authentication or an earlier one. Otherwise a stolen copy of
     // an old cookie would keep its role for as long as the real user, who has authenticated again, keeps working.
-    let role_uses = [*last_administered, session.administered_here()]
+    let role_uses = [*last_administered, session.last_local_role_use()]
         .into_iter()
         .flatten();
     let mut times = role_uses

@@ -25,7 +25,7 @@ pub(super) async fn zone_serial(resolver: &Resolver, name: &str) -> Option<u32> 
 }
 
 /// The advice for the administrator when some name servers have the right record and others do not.
-pub(super) fn advice(answers: &[ServerAnswer<'_>]) -> String {
+pub(super) fn advise_on_disagreement(answers: &[ServerAnswer<'_>]) -> String {
     let (wrong, right): (Vec<_>, Vec<_>) = answers.iter().partition(|answer| answer.fault.is_some());
     let names = Vec::from_iter(wrong.iter().map(|answer| answer.server)).join(", ");
     if right
@@ -86,7 +86,7 @@ mod tests {
                 serial: wrong,
                 fault: Some("it is missing".to_owned()),
             };
-            let advice = advice(&[good, bad]);
+            let advice = advise_on_disagreement(&[good, bad]);
             assert!(advice.starts_with(beginning), "{right:?} {wrong:?}: {advice}");
         }
     }

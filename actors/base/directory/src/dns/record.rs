@@ -21,7 +21,7 @@ use crate::discovery;
 /// The most bytes in one string of a TXT record. RFC 1035 §3.3
 const MAX_TXT_STRING_BYTES: usize = 255;
 /// The DMARC tag for the strictest policy.
-const REJECT: &str = "p=reject";
+const DMARC_REJECT_TAG: &str = "p=reject";
 
 /// A DNS record that a domain needs.
 pub(super) struct Record {
@@ -106,14 +106,18 @@ pub(super) fn needed(domain: &Domain, config: &Config, enforcement: Enforcement)
     };
     // Other servers send their DMARC and TLS reports (RFC 8460 §3) to the postmaster.
     let reports = is_receiver.then(|| format!("; rua=mailto:postmaster@{name}"));
-    let level = if enforcement.dmarc { REJECT } else { "p=none" };
+    let level = if enforcement.dmarc {
+        DMARC_REJECT_TAG
+    } else {
+        "p=none"
+    };
     let mut dmarc = policy(
         "_dmarc",
         "v=DMARC1",
         &format!("; {level}{}", reports.as_deref().unwrap_or_default()),
     );
     if enforcement.dmarc {
-        dmarc.needed = vec![REJECT.to_owned()];
+        dmarc.needed = vec![DMARC_REJECT_TAG.to_owned()];
     }
     records.push(dmarc);
 
@@ -270,7 +274,7 @@ impl Record {
 
     async fn look_up(&mut self, lookups: &Lookups) -> Result<(DnsState, Option<String>), DnsError> {
         let published = self.published(&lookups.any).await?;
-        self.keep_published(&published);
+        self.merge_published_value(&published);
 
         let mut answers = Vec::new();
         for (server, resolver) in &lookups.each {
@@ -290,7 +294,10 @@ impl Record {
             for (answer, (_, resolver)) in answers.iter_mut().zip(&lookups.each) {
                 answer.serial = disagreement::zone_serial(resolver, &self.name).await;
             }
-            return Ok((DnsState::Different, Some(disagreement::advice(&answers))));
+            return Ok((
+                DnsState::Different,
+                Some(disagreement::advise_on_disagreement(&answers)),
+            ));
         }
         Ok(self.compare(&published))
     }
@@ -326,7 +333,7 @@ impl Record {
 
     /// Adapts the suggested value to the published records, so that pasting the suggestion loses nothing. A record that is good
     /// enough stays, SPF keeps its other senders, and DMARC keeps its other tags.
-    fn keep_published(&mut self, published: &[String]) {
+    fn merge_published_value(&mut self, published: &[String]) {
         // Ignore texts with quotes, backslashes or unprintable bytes, which cannot be shown as a line of a zone file.
         let is_plain = |text: &&String| {
             text.bytes()
@@ -341,14 +348,14 @@ impl Record {
             self.needed.first(),
         ) {
             self.value = format!("v=spf1 {own} {others}");
-        } else if let Some(weaker) = plain.find(|_| self.needed == [REJECT]) {
+        } else if let Some(weaker) = plain.find(|_| self.needed == [DMARC_REJECT_TAG]) {
             self.value = with_reject(weaker);
         }
     }
 
     /// Describes another published record that defeats this one, such as an MX record for a foreign host. `None` if there is no
     /// conflict.
-    fn conflict(&self, published: &[String]) -> Option<String> {
+    fn describe_conflict(&self, published: &[String]) -> Option<String> {
         match &self.kind {
             Kind::Mx(_, known_hosts) => {
                 let foreign = published
@@ -383,7 +390,7 @@ impl Record {
         if published.is_empty() {
             (DnsState::Missing, None)
         } else if published.iter().any(|text| self.is_met_by(text)) {
-            match self.conflict(published) {
+            match self.describe_conflict(published) {
                 Some(conflict) => (DnsState::Different, Some(conflict)),
                 None => (DnsState::Published, None),
             }
@@ -406,7 +413,7 @@ pub fn with_reject(record: &str) -> String {
             .expect_or_default("a split has a first piece");
         !["", "p", "pct", "t"].contains(&name.trim())
     });
-    Vec::from_iter(["v=DMARC1", REJECT].into_iter().chain(others)).join("; ")
+    Vec::from_iter(["v=DMARC1", DMARC_REJECT_TAG].into_iter().chain(others)).join("; ")
 }
 
 /// Formats the record as a line of a zone file. RFC 1035 §5.1

@@ -9,7 +9,7 @@ use net::{DnsError, Resolver};
 use super::{DnsRow, DnsState};
 
 /// The most IP addresses of one mail source whose reverse DNS is checked.
-const MAX_ADDRESSES: usize = 8;
+const MAX_CHECKED_IP_ADDRESSES: usize = 8;
 
 /// Checks reverse DNS for a mail source. Returns a row for each IP address, or one row that says why no address could be checked.
 pub(super) async fn check(resolver: Result<Resolver, DnsError>, source: MailSource) -> Vec<DnsRow> {
@@ -21,7 +21,7 @@ pub(super) async fn check(resolver: Result<Resolver, DnsError>, source: MailSour
     };
     let (resolver, published) = match lookup.await {
         Ok(found) => found,
-        Err(error) => return vec![row(host, host, DnsState::NotChecked, Some(error.to_string()))],
+        Err(error) => return vec![ptr_row(host, host, DnsState::NotChecked, Some(error.to_string()))],
     };
 
     // Other servers do not see a private address, but the address of a NAT gateway. The host name should resolve to that gateway,
@@ -32,16 +32,16 @@ pub(super) async fn check(resolver: Result<Resolver, DnsError>, source: MailSour
     }
     if addresses.is_empty() {
         let detail = format!("{host} has no address: publish its A or AAAA record first");
-        return vec![row(host, host, DnsState::NotChecked, Some(detail))];
+        return vec![ptr_row(host, host, DnsState::NotChecked, Some(detail))];
     }
 
     let mut rows = Vec::new();
-    for address in addresses.into_iter().take(MAX_ADDRESSES) {
+    for address in addresses.into_iter().take(MAX_CHECKED_IP_ADDRESSES) {
         let (state, detail) = match resolver.ptr(address).await {
             Ok(answer) => compare(host, address, &answer.records, &published),
             Err(error) => (DnsState::NotChecked, Some(error.to_string())),
         };
-        rows.push(row(&Resolver::reverse_name(address), host, state, detail));
+        rows.push(ptr_row(&Resolver::reverse_name(address), host, state, detail));
     }
     rows
 }
@@ -80,7 +80,7 @@ pub(super) fn compare(
     (DnsState::Published, None)
 }
 
-fn row(name: &str, host: &str, state: DnsState, detail: Option<String>) -> DnsRow {
+fn ptr_row(name: &str, host: &str, state: DnsState, detail: Option<String>) -> DnsRow {
     DnsRow {
         name: name.to_owned(),
         kind: "PTR",

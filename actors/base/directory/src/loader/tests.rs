@@ -24,7 +24,7 @@ const INFO: &str = "info@example.org";
 struct Loading {
     fixture: Fixture,
     disk: BadDisk,
-    backlog: Backlog,
+    backlog: LoadingBacklog,
     snapshot: DirectorySnapshot,
 }
 
@@ -34,7 +34,7 @@ impl Loading {
         let mut loading = Self {
             fixture: Fixture::over(Store::over(disk.clone(), Options::default()).unwrap()).await,
             disk,
-            backlog: Backlog::default(),
+            backlog: LoadingBacklog::default(),
             snapshot: DirectorySnapshot::default(),
         };
         let factor = SecondFactor {
@@ -86,7 +86,7 @@ impl Loading {
     }
 
     fn begin(&mut self) {
-        self.backlog = Backlog::new(&self.fixture.store, &mut self.snapshot).unwrap();
+        self.backlog = LoadingBacklog::new(&self.fixture.store, &mut self.snapshot).unwrap();
     }
 
     fn step(&mut self) -> bool {
@@ -319,15 +319,15 @@ async fn a_tenant_whose_names_are_lost_is_served() {
 async fn a_tenant_is_stuck_from_many_failures_until_its_next_page() {
     let mut loading = Loading::new().await;
     let error = StoreError::Unavailable("moved".to_owned());
-    for _ in 0..MAX_FAILURES {
-        assert!(loading.backlog.stuck().is_empty());
+    for _ in 0..MAX_CONSECUTIVE_FAILURES {
+        assert!(loading.backlog.failing_tenants().is_empty());
         loading.backlog.count_failure(&loading.snapshot, OTHER, &error);
     }
-    assert_eq!(loading.backlog.stuck(), HashSet::from([OTHER]));
+    assert_eq!(loading.backlog.failing_tenants(), HashSet::from([OTHER]));
 
     loading.backlog.failed_at.clear();
     loading.finish_and_compare();
-    assert!(loading.backlog.stuck().is_empty());
+    assert!(loading.backlog.failing_tenants().is_empty());
 }
 
 #[tokio::test]

@@ -22,14 +22,14 @@ use store::{
 use super::{
     changes::save_all,
     conversations::{Conversation, ConversationRecords},
-    find, id, is_stranger, record_name, site_host, untagged,
+    find, id, is_sender_outside_site, record_name, site_host, untagged,
 };
 
 /// The most senders that a masked address remembers. The least recent is dropped first.
 const MAX_SENDERS: usize = 20;
 
 /// The header fields from which mail clients take the recipients of a reply or a read receipt.
-const PARTY_FIELDS: [&str; 10] = [
+const REPLY_ADDRESS_FIELDS: [&str; 10] = [
     "reply-to",
     "from",
     "disposition-notification-to",
@@ -41,8 +41,8 @@ const PARTY_FIELDS: [&str; 10] = [
     "to",
     "cc",
 ];
-/// The most addresses that are remembered from each field in [`PARTY_FIELDS`].
-const MAX_PARTIES: usize = 20;
+/// The most addresses that are remembered from each field in [`REPLY_ADDRESS_FIELDS`].
+const MAX_ADDRESSES_PER_FIELD: usize = 20;
 
 /// A message that is being delivered to a masked address.
 #[derive(Clone)]
@@ -60,7 +60,7 @@ impl MaskArrival {
     pub fn new(mask: &EmailAddress, id: MessageId, envelope: &SpoolMessage, header: &[u8]) -> Self {
         let conversation = Conversation::of(header).with_parts(header);
         let mut parties = Vec::from_iter(
-            PARTY_FIELDS
+            REPLY_ADDRESS_FIELDS
                 .iter()
                 .flat_map(|name| addresses_in_field(header, name)),
         );
@@ -87,7 +87,7 @@ impl MaskArrival {
     #[must_use]
     pub fn with_guesses(mut self, masking: &Masking, text: &[u8]) -> Self {
         if masking.is_guessed_in(text) {
-            self.conversation.note_guess();
+            self.conversation.record_real_address_guess();
         }
         self
     }
@@ -102,7 +102,7 @@ impl MaskArrival {
             && self
                 .sender
                 .as_ref()
-                .is_some_and(|sender| is_stranger(&mask, sender))
+                .is_some_and(|sender| is_sender_outside_site(&mask, sender))
         {
             fields += &format!("X-Angarium-Passed-On: {site}\r\n");
         }
@@ -179,6 +179,6 @@ fn addresses_in_field(header: &[u8], wanted: &str) -> Vec<EmailAddress> {
             );
         }
     }
-    found.truncate(MAX_PARTIES);
+    found.truncate(MAX_ADDRESSES_PER_FIELD);
     found
 }

@@ -25,7 +25,7 @@ use super::{find, id, of_account, record_name, site_host};
 use crate::{accounts::FoundAccount, argument, current_snapshot};
 
 /// The most masked addresses that an account may have if its tier sets no limit.
-const DEFAULT_LIMIT: u32 = 1000;
+const DEFAULT_MAX_MASKS: u32 = 1000;
 /// The most masked addresses that an account may ever create, including deleted ones. Each leaves a permanent record, so the total
 /// must be bounded.
 const MAX_MASKS_EVER: u32 = 100_000;
@@ -37,7 +37,7 @@ const USED_PREFIX_BYTES: usize = 32;
 /// The most bytes in each of the site, the description and the URL of a masked address.
 pub const MAX_TEXT_BYTES: usize = 500;
 /// The most attempts to commit a change of masked addresses. An attempt fails only because a concurrent change has succeeded.
-const MAX_ATTEMPTS: usize = 100;
+const MAX_COMMIT_ATTEMPTS: usize = 100;
 
 /// The field name that a [`Problem`] carries when an account has reached its limit of masked addresses.
 pub const OVER_LIMIT: &str = "limit";
@@ -145,11 +145,11 @@ pub async fn add(
     let limit = tier
         .map(|tier| tier.masks)
         .filter(|limit| *limit > 0)
-        .unwrap_or(DEFAULT_LIMIT);
+        .unwrap_or(DEFAULT_MAX_MASKS);
     // Check the account's limit of masked addresses now, although the commit checks it again, so that a dry run reports the error,
     // too.
     context
-        .read(move |store| check_room(&store.snapshot(), tenant, owner, limit))
+        .read(move |store| check_mask_limit(&store.snapshot(), tenant, owner, limit))
         .await?;
 
     let change = call
@@ -174,21 +174,21 @@ pub async fn add(
 /// The prefix of a new masked address: the given prefix, or else the name of the site, or else `mail`.
 fn choose_prefix(given: Option<&str>, site: &str) -> Result<String, Problem> {
     if let Some(given) = given.filter(|given| !given.is_empty()) {
-        if !is_prefix(given) {
+        if !is_valid_prefix(given) {
             let error = format!("a prefix has at most {MAX_PREFIX_BYTES} of the characters a-z, 0-9 and _");
             return Err(Problem::usage(error).in_field("prefix"));
         }
         return Ok(given.to_ascii_lowercase());
     }
 
-    let name = site_host(site).and_then(|host| readable_name(&host));
+    let name = site_host(site).and_then(|host| plain_site_name(&host));
     Ok(name
-        .filter(|name| is_prefix(name))
+        .filter(|name| is_valid_prefix(name))
         .unwrap_or_else(|| "mail".to_owned()))
 }
 
 /// The name of a site without accents and hyphens: `bucher` for `www.bücher.example`.
-fn readable_name(host: &DomainName) -> Option<String> {
+fn plain_site_name(host: &DomainName) -> Option<String> {
     let label = DomainName::parse(spam_signals::site_label(host.as_str()).as_bytes()).ok()?;
     let name = label.shown().to_string();
     // A name that could be mistaken for another is shown in Punycode, which would make an unreadable prefix.
@@ -200,14 +200,14 @@ fn readable_name(host: &DomainName) -> Option<String> {
     Some(search::without_accents(&folded).to_lowercase().replace('-', ""))
 }
 
-fn is_prefix(text: &str) -> bool {
+fn is_valid_prefix(text: &str) -> bool {
     (1..=MAX_PREFIX_BYTES).contains(&text.len())
         && text
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
-fn check_room(
+fn check_mask_limit(
     view: &View,
     tenant: TenantId,
     account: AccountId,
@@ -233,7 +233,7 @@ fn prepare_creation(
     mask: &Mask,
     limit: u32,
 ) -> Result<Vec<Save>, Problem> {
-    let before = check_room(view, tenant, account, limit)?;
+    let before = check_mask_limit(view, tenant, account, limit)?;
     let made = MasksMade(before.as_ref().map_or(0, |made| made.0) + 1);
     let id = id(&mask.address);
     Ok(vec![
@@ -345,7 +345,7 @@ pub(super) async fn save_all(
     node: &Node,
     prepare: impl Fn(&View) -> Result<Vec<Save>, Problem> + Clone + Send + Sync + 'static,
 ) -> Result<(), Problem> {
-    for _ in 0..MAX_ATTEMPTS {
+    for _ in 0..MAX_COMMIT_ATTEMPTS {
         let prepare = prepare.clone();
         let saves = node.try_read(move |store| prepare(&store.snapshot())).await?;
         if saves.is_empty() {

@@ -21,24 +21,26 @@ use store::{
     view::View,
 };
 
-use super::{digest, ids::HeaderIds, owner, parts::NamedInParts, record_name, subject::Subject, untagged};
+use super::{
+    digest, ids::HeaderIds, owner, parts::MimePartReferences, record_name, subject::Subject, untagged,
+};
 
 /// How long a message to or from a masked address is remembered, so that a reply to the message is sent from that address.
 const RECORD_RETENTION: Duration = Duration::from_hours(2 * 365 * 24);
 /// The most Message-IDs that are used from one header field, such as the earlier messages in References.
-const MAX_ANCESTORS: usize = 8;
+const MAX_IDS_PER_FIELD: usize = 8;
 /// The most correspondents whose addresses are combined with a message's subject, both to record the message and to match a reply.
-const MAX_SUBJECT_PARTIES: usize = 4;
+const MAX_ADDRESSES_PER_SUBJECT: usize = 4;
 /// The most addresses that are recorded as senders of a message without a Message-ID. These are usually Reply-To and From.
-const MAX_NAMELESS_PARTIES: usize = 2;
+const MAX_SENDERS_WITHOUT_MESSAGE_ID: usize = 2;
 /// The most addresses of correspondents that are stored in the record of one message.
-const MAX_PARTIES: usize = 400;
+const MAX_CORRESPONDENTS: usize = 400;
 
 /// The data that ties a message to its conversation: its Message-IDs, its subject, and the references in its MIME parts.
 pub struct Conversation {
     ids: HeaderIds,
     subject: Subject,
-    parts: NamedInParts,
+    parts: MimePartReferences,
 }
 
 /// The records to store about one message to or from a masked address.
@@ -100,7 +102,7 @@ pub fn mask_of_meeting(
     account: AccountId,
     uid: &str,
 ) -> Result<Option<EmailAddress>, Problem> {
-    let name = record_name(account, &meeting_name(uid));
+    let name = record_name(account, &meeting_record_name(uid));
     Ok(saved(view, &MASKED_MESSAGES, tenant, &name)?.map(|record| record.mask))
 }
 
@@ -117,7 +119,7 @@ impl Conversation {
             subject: subject
                 .map(|(_, value)| Subject::of_value(value))
                 .unwrap_or_default(),
-            parts: NamedInParts::default(),
+            parts: MimePartReferences::default(),
         }
     }
 
@@ -125,25 +127,30 @@ impl Conversation {
     /// in their header.
     #[must_use]
     pub fn with_parts(mut self, message: &[u8]) -> Self {
-        self.parts = NamedInParts::of(message);
+        self.parts = MimePartReferences::of(message);
         self
     }
 
     /// Whether the message may be a reply: it refers to an earlier message, or its subject is empty or has any prefix.
     #[must_use]
     pub fn may_be_reply(&self) -> bool {
-        !self.parents().is_empty() || self.subject.has_prefix() || self.subject.may_be_made_up()
+        !self.parent_message_ids().is_empty()
+            || self.subject.has_prefix()
+            || self.subject.may_be_client_generated()
     }
 
     /// Whether the message refers to an earlier message, or its subject has a prefix such as `Re:`.
     fn is_marked_as_answer(&self) -> bool {
-        !self.parents().is_empty() || self.subject.has_answer_prefix()
+        !self.parent_message_ids().is_empty() || self.subject.has_answer_prefix()
     }
 
     /// The hashes of the Message-IDs that the message answers, forwards or acknowledges.
     #[must_use]
     pub fn parent_hashes(&self) -> Vec<ThreadId> {
-        self.parents().into_iter().map(ThreadId::of_message_id).collect()
+        self.parent_message_ids()
+            .into_iter()
+            .map(ThreadId::of_message_id)
+            .collect()
     }
 
     /// Whether two messages have the same Message-ID.
@@ -168,7 +175,7 @@ impl Conversation {
         parties: &[EmailAddress],
         at: Timestamp,
     ) -> ConversationRecords {
-        let mut names = Vec::from_iter(self.ids.own.iter().take(MAX_ANCESTORS).map(|id| digest(id)));
+        let mut names = Vec::from_iter(self.ids.own.iter().take(MAX_IDS_PER_FIELD).map(|id| digest(id)));
         if names.is_empty() {
             names.push(digest(message.as_bytes()));
         }
@@ -185,17 +192,21 @@ impl Conversation {
             names.extend(
                 parties
                     .iter()
-                    .take(MAX_NAMELESS_PARTIES)
-                    .map(sender_without_id_name),
+                    .take(MAX_SENDERS_WITHOUT_MESSAGE_ID)
+                    .map(sender_without_id_record_name),
             );
         }
-        names.extend(self.subject_names(parties));
-        names.extend(self.parts.meetings.iter().map(|uid| meeting_name(uid)));
+        names.extend(self.subject_record_names(parties));
+        names.extend(self.parts.meetings.iter().map(|uid| meeting_record_name(uid)));
 
         let record = MaskedMessage {
             message,
             mask: untagged(mask),
-            parties: parties.iter().take(MAX_PARTIES).map(party_hash).collect(),
+            parties: parties
+                .iter()
+                .take(MAX_CORRESPONDENTS)
+                .map(hash_correspondent)
+                .collect(),
             expires: at + RECORD_RETENTION,
         };
         ConversationRecords { names, record }
@@ -212,7 +223,9 @@ impl Conversation {
         at: Timestamp,
     ) -> ConversationRecords {
         let mut records = self.records(mask, message, recipients, at);
-        records.names.extend(self.ids.own.first().map(|id| sent_name(id)));
+        records
+            .names
+            .extend(self.ids.own.first().map(|id| sent_record_name(id)));
         records
     }
 
@@ -231,7 +244,7 @@ impl Conversation {
             view,
             &MASKED_MESSAGES,
             tenant,
-            &record_name(account, &sent_name(id)),
+            &record_name(account, &sent_record_name(id)),
         )?;
         Ok(record.map(|record| record.mask))
     }
@@ -267,35 +280,41 @@ impl Conversation {
         };
 
         let mut clues = MaskClues::default();
-        for id in self.parents() {
+        for id in self.parent_message_ids() {
             if let Some(record) = read(&digest(id))? {
                 clues.by_parent.push(record);
-                clues.has_sent_parent |= read(&sent_name(id))?.is_some();
+                clues.has_sent_parent |= read(&sent_record_name(id))?.is_some();
             }
         }
         if self.parts.answers_meeting {
-            clues.by_meeting = first_mask(self.parts.meetings.iter().map(|uid| meeting_name(uid)).collect())?;
+            clues.by_meeting = first_mask(
+                self.parts
+                    .meetings
+                    .iter()
+                    .map(|uid| meeting_record_name(uid))
+                    .collect(),
+            )?;
         }
 
-        let ancestors = self.ids.references.iter().rev().take(MAX_ANCESTORS);
+        let ancestors = self.ids.references.iter().rev().take(MAX_IDS_PER_FIELD);
         clues.by_ancestor = first_mask(ancestors.map(|id| digest(id)).collect())?;
         if self.is_marked_as_answer() {
-            clues.by_subject = first_mask(self.subject_names(recipients))?;
+            clues.by_subject = first_mask(self.subject_record_names(recipients))?;
         }
 
-        if self.parents().is_empty() && self.subject.has_prefix() {
+        if self.parent_message_ids().is_empty() && self.subject.has_prefix() {
             for mask in &self.parts.quoted_masks {
                 if clues.by_quote.is_none() && owner(view, tenant, mask)? == Some(account) {
                     clues.by_quote = Some(mask.clone());
                 }
             }
         }
-        if self.parents().is_empty() && self.subject.may_be_made_up() {
+        if self.parent_message_ids().is_empty() && self.subject.may_be_client_generated() {
             clues.by_recipient = first_mask(
                 recipients
                     .iter()
-                    .take(MAX_SUBJECT_PARTIES)
-                    .map(sender_without_id_name)
+                    .take(MAX_ADDRESSES_PER_SUBJECT)
+                    .map(sender_without_id_record_name)
                     .collect(),
             )?;
         }
@@ -314,10 +333,10 @@ impl Conversation {
         originals: &[MessageId],
     ) -> Result<bool, Problem> {
         let mut names = Vec::from_iter(originals.iter().map(|message| digest(message.as_bytes())));
-        names.extend(self.parents().into_iter().map(digest));
-        names.extend(self.parts.meetings.iter().map(|uid| meeting_name(uid)));
+        names.extend(self.parent_message_ids().into_iter().map(digest));
+        names.extend(self.parts.meetings.iter().map(|uid| meeting_record_name(uid)));
         if originals.is_empty() && self.may_be_reply() {
-            names.extend(self.subject_names(recipients));
+            names.extend(self.subject_record_names(recipients));
         }
 
         for name in names {
@@ -325,7 +344,7 @@ impl Conversation {
                 view,
                 &MASKED_MESSAGES,
                 tenant,
-                &record_name(account, &guess_name(&name)),
+                &record_name(account, &guess_record_name(&name)),
             )?
             .is_some()
             {
@@ -337,22 +356,22 @@ impl Conversation {
 
     /// The Message-IDs that this message answers: those in In-Reply-To, or else the last in References, or else those in the MIME
     /// parts.
-    fn parents(&self) -> Vec<&[u8]> {
+    fn parent_message_ids(&self) -> Vec<&[u8]> {
         let ids = match (self.ids.parents.as_slice(), self.ids.references.last()) {
             ([], Some(last)) => std::slice::from_ref(last),
             ([], None) => &self.parts.originals,
-            (parents, _) => parents.get(..MAX_ANCESTORS).unwrap_or(parents),
+            (parents, _) => parents.get(..MAX_IDS_PER_FIELD).unwrap_or(parents),
         };
         ids.iter().map(Vec::as_slice).collect()
     }
 
     /// The store names under which a message is found by its subject: one hash of the subject with each correspondent in `parties`,
     /// and one with the first correspondent's web site. The site counts because a reply to `noreply@` often goes to `support@`.
-    fn subject_names(&self, parties: &[EmailAddress]) -> Vec<String> {
+    fn subject_record_names(&self, parties: &[EmailAddress]) -> Vec<String> {
         let mut keys = Vec::from_iter(
             parties
                 .iter()
-                .take(MAX_SUBJECT_PARTIES)
+                .take(MAX_ADDRESSES_PER_SUBJECT)
                 .map(EmailAddress::lookup_key),
         );
         if let Some(domain) = parties.first().map(|party| party.domain().to_string())
@@ -375,34 +394,34 @@ impl Conversation {
 }
 
 /// The record name for a meeting UID. Backslashes are removed, because calendar clients differ in which characters they escape.
-fn meeting_name(uid: &str) -> String {
+fn meeting_record_name(uid: &str) -> String {
     digest(format!("meeting {}", uid.trim().replace('\\', "")).as_bytes())
 }
 
 /// The name of the record which says that `party` has sent a message without a Message-ID to a masked address.
-fn sender_without_id_name(party: &EmailAddress) -> String {
+fn sender_without_id_record_name(party: &EmailAddress) -> String {
     digest(format!("nameless {}", party.lookup_key()).as_bytes())
 }
 
-fn sent_name(message_id: &[u8]) -> String {
+fn sent_record_name(message_id: &[u8]) -> String {
     digest(&[b"sent ", message_id].concat())
 }
 
 /// The name of the record which says that the message recorded under `name` contained one of the owner's real addresses.
-fn guess_name(name: &str) -> String {
+fn guess_record_name(name: &str) -> String {
     digest(format!("guess {name}").as_bytes())
 }
 
 impl ConversationRecords {
     /// Adds records which say that this message to a masked address contains one of the owner's real addresses. That fact must be
     /// stored, because the message may be deleted before it is answered.
-    pub(super) fn note_guess(&mut self) {
+    pub(super) fn record_real_address_guess(&mut self) {
         let by_queue_id = digest(self.record.message.as_bytes());
         let guesses = Vec::from_iter(
             self.names
                 .iter()
                 .chain([&by_queue_id])
-                .map(|name| guess_name(name)),
+                .map(|name| guess_record_name(name)),
         );
         self.names.extend(guesses);
     }
@@ -427,7 +446,7 @@ impl ConversationRecords {
                 Some(earlier) => {
                     record.parties.retain(|party| !earlier.parties.contains(party));
                     record.parties.splice(..0, earlier.parties);
-                    record.parties.truncate(MAX_PARTIES);
+                    record.parties.truncate(MAX_CORRESPONDENTS);
                 }
                 None => {}
             }
@@ -437,7 +456,7 @@ impl ConversationRecords {
     }
 }
 
-fn party_hash(address: &EmailAddress) -> [u8; 8] {
+fn hash_correspondent(address: &EmailAddress) -> [u8; 8] {
     let hash = blake3::hash(address.lookup_key().as_bytes());
     let beginning = hash.as_bytes().first_chunk().copied();
     beginning.expect_or_default("a hash has 32 bytes")

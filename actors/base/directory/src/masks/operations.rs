@@ -9,7 +9,7 @@ use store::record::masks::{Mask, MaskState};
 
 use super::{
     changes::{self, MaskPatch},
-    find, id, is_stranger, of_account,
+    find, id, is_sender_outside_site, of_account,
 };
 use crate::accounts;
 
@@ -89,7 +89,7 @@ impl MaskRow {
             strangers: mask
                 .senders
                 .iter()
-                .filter(|sender| is_stranger(&mask, &sender.address))
+                .filter(|sender| is_sender_outside_site(&mask, &sender.address))
                 .count(),
             last_message: mask.senders.first().map(|sender| Time(sender.last)),
             created: Time(mask.created),
@@ -179,7 +179,7 @@ impl Operation for MaskSenders {
         let mask = changes::require(context, &account, &id(&self.mask)).await?;
         let rows = mask.senders.iter().map(|sender| MaskSenderRow {
             sender: sender.address.to_string(),
-            stranger: is_stranger(&mask, &sender.address),
+            stranger: is_sender_outside_site(&mask, &sender.address),
             messages: sender.messages,
             last_message: Time(sender.last),
         });

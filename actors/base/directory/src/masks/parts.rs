@@ -11,13 +11,13 @@ use search::{decode, html_to_text};
 
 /// The most meetings, original messages and quoted masked addresses that are collected from one message; the limit applies to each
 /// kind.
-const MAX_NAMED: usize = 100;
+const MAX_REFERENCES_PER_KIND: usize = 100;
 /// The most characters in the label of a quoted header line, such as `To` or `Destinataire`.
 const MAX_LABEL_CHARACTERS: usize = 16;
 
 /// The other messages, meetings and masked addresses that the MIME parts of a message refer to.
 #[derive(Clone, Default)]
-pub(super) struct NamedInParts {
+pub(super) struct MimePartReferences {
     /// The Message-IDs of attached messages, and of the message that a read receipt acknowledges.
     pub(super) originals: Vec<Vec<u8>>,
     /// The UIDs of the events in calendar parts.
@@ -28,7 +28,7 @@ pub(super) struct NamedInParts {
     pub(super) quoted_masks: Vec<EmailAddress>,
 }
 
-impl NamedInParts {
+impl MimePartReferences {
     /// Collects the references in a message. `message` may be only the beginning of the message.
     pub(super) fn of(message: &[u8]) -> Self {
         let mut named = Self::default();
@@ -53,7 +53,7 @@ impl NamedInParts {
             }
         }
 
-        named.originals.truncate(MAX_NAMED);
+        named.originals.truncate(MAX_REFERENCES_PER_KIND);
         named
     }
 
@@ -86,7 +86,7 @@ impl NamedInParts {
                 let words = value
                     .split(|character: char| character.is_whitespace() || "<>\"',;()[]".contains(character));
                 let addresses = words.filter_map(|word| EmailAddress::parse_utf8(word).ok());
-                let room = MAX_NAMED - self.quoted_masks.len();
+                let room = MAX_REFERENCES_PER_KIND - self.quoted_masks.len();
                 self.quoted_masks.extend(
                     addresses
                         .filter_map(|address| mask::untagged(&address))
@@ -111,7 +111,7 @@ impl NamedInParts {
                 self.answers_meeting |=
                     matches!(&*value.to_ascii_uppercase(), "REPLY" | "COUNTER" | "REFRESH");
             } else if name == "UID"
-                && self.meetings.len() < MAX_NAMED
+                && self.meetings.len() < MAX_REFERENCES_PER_KIND
                 && !self.meetings.iter().any(|known| known == value)
             {
                 self.meetings.push(value.to_owned());

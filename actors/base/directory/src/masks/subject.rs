@@ -58,7 +58,7 @@ impl Subject {
 
     /// Whether a mail client may have generated this whole subject, for a reply to a message whose own subject it could not use.
     /// True if the subject is empty or has a short reply prefix such as `Re:`.
-    pub(super) fn may_be_made_up(&self) -> bool {
+    pub(super) fn may_be_client_generated(&self) -> bool {
         match self.first_prefix() {
             Some("fw" | "fwd") => false,
             Some(word) => (1..=MAX_REPLY_PREFIX_CHARACTERS).contains(&word.chars().count()),

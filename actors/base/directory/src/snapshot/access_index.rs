@@ -46,12 +46,12 @@ pub struct IndexedCredential {
     pub tenant: TenantId,
     /// The stored token or session, with its role, creator and expiry.
     pub record: StoredCredential,
-    uses: Arc<Uses>,
+    uses: Arc<LastUseTimes>,
 }
 
 /// When a credential was last used in this process, in milliseconds since the Unix epoch; 0 if it was not used.
 #[derive(Default)]
-struct Uses {
+struct LastUseTimes {
     any: AtomicU64,
     /// When a session last used its administrative role (`role_at`), and when its user had authenticated before that use
     /// (`role_proved`): the two fields of a [`RoleUse`]. `role_proved` is written first and read last, so that a concurrent reader
@@ -78,7 +78,7 @@ impl IndexedCredential {
     }
 
     /// The last use of a session's administrative role in this process.
-    pub(crate) fn administered_here(&self) -> Option<RoleUse> {
+    pub(crate) fn last_local_role_use(&self) -> Option<RoleUse> {
         let at = self.uses.role_at.load(SeqCst);
         let proved = self.uses.role_proved.load(SeqCst);
         if at == 0 {
@@ -93,7 +93,7 @@ impl IndexedCredential {
 
     /// Records in memory that a session uses its administrative role, and returns the previous use.
     pub fn touch_role(&self, used: RoleUse) -> Option<RoleUse> {
-        let before = self.administered_here();
+        let before = self.last_local_role_use();
         self.uses.role_proved.store(used.proved.as_millis(), SeqCst);
         self.uses.role_at.store(used.at.as_millis(), SeqCst);
         before

@@ -13,7 +13,7 @@ use store::{key::Partition, read::directory, record::directory::Account, store::
 use super::DirectoryAccount;
 
 /// Accounts in one batch. A batch is large enough to have many accounts in each partition of the store.
-const ACCOUNTS_AT_ONCE: usize = if cfg!(test) { 2 } else { 1024 };
+const ACCOUNTS_PER_BATCH: usize = if cfg!(test) { 2 } else { 1024 };
 const MAX_THREADS: usize = 4;
 
 type UnreadAccounts = Vec<(TenantId, AccountId, Account)>;
@@ -48,7 +48,7 @@ impl<'scope, 'env> AccountReader<'scope, 'env> {
     /// Adds an account to the current batch. Returns the accounts of a batch that has been read meanwhile, if any.
     pub(super) fn add(&mut self, tenant: TenantId, id: AccountId, account: Account) -> LoadedAccounts {
         self.unread.push((tenant, id, account));
-        if self.unread.len() < ACCOUNTS_AT_ONCE {
+        if self.unread.len() < ACCOUNTS_PER_BATCH {
             return Vec::new();
         }
 

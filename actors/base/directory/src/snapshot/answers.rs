@@ -54,12 +54,12 @@ impl DirectorySnapshot {
             DeliveredTo::ConnectedAccount(source) => {
                 self.provider_sender(view, user, source)?.map(|_| source)
             }
-            DeliveredTo::Address(address) if self.answers_as(user, address) => Some(address),
+            DeliveredTo::Address(address) if self.should_reply_from(user, address) => Some(address),
             _ => None,
         };
 
         recorded.map_or_else(
-            || self.usual_sender(user, mailbox_owner),
+            || self.default_reply_sender(user, mailbox_owner),
             |sender| Ok(sender.clone()),
         )
     }
@@ -86,20 +86,20 @@ impl DirectorySnapshot {
         }
 
         // Mail in a team's mailbox is answered from the team's address, whichever other addresses its header names.
-        let usual = self.usual_sender(user, mailbox_owner)?;
+        let usual = self.default_reply_sender(user, mailbox_owner)?;
         if user != mailbox_owner && self.address(mailbox_owner) == Some(&usual) {
             return Ok(usual);
         }
 
         let connected = self.provider_senders(view, user)?;
-        for address in named_addresses(header).take(MAX_HEADER_ADDRESSES) {
+        for address in from_to_and_cc_addresses(header).take(MAX_HEADER_ADDRESSES) {
             if let Some(tenant) = self.tenant_of_mask(&address)
                 && masks::owner(view, tenant, &address)? == Some(user)
             {
                 return Ok(masks::untagged(&address));
             }
             let key = address.lookup_key();
-            if self.answers_as(user, &address)
+            if self.should_reply_from(user, &address)
                 || connected.iter().any(|source| source.address.lookup_key() == key)
             {
                 return Ok(address);
@@ -108,7 +108,11 @@ impl DirectorySnapshot {
         Ok(usual)
     }
 
-    fn usual_sender(&self, user: AccountId, mailbox_owner: AccountId) -> Result<EmailAddress, Problem> {
+    fn default_reply_sender(
+        &self,
+        user: AccountId,
+        mailbox_owner: AccountId,
+    ) -> Result<EmailAddress, Problem> {
         let of_mailbox = self
             .address(mailbox_owner)
             .filter(|address| self.may_send_as(user, address));
@@ -119,7 +123,7 @@ impl DirectorySnapshot {
     /// Whether a user's reply is sent from `address`, to which the original was delivered. The right to send as any address of a
     /// domain is not always enough: that right is meant for catch-all mail, and must not make the user reply as a mailing list or
     /// as the alias for all staff.
-    fn answers_as(&self, user: AccountId, address: &EmailAddress) -> bool {
+    fn should_reply_from(&self, user: AccountId, address: &EmailAddress) -> bool {
         let Some(account) = self
             .accounts
             .get(&user)
@@ -140,7 +144,7 @@ impl DirectorySnapshot {
 }
 
 /// The addresses in From, To and Cc, in this order.
-fn named_addresses(header: &[u8]) -> impl Iterator<Item = EmailAddress> {
+fn from_to_and_cc_addresses(header: &[u8]) -> impl Iterator<Item = EmailAddress> {
     let values = [&b"from"[..], b"to", b"cc"]
         .into_iter()
         .filter_map(move |wanted| {

@@ -32,7 +32,7 @@ use super::DirectorySnapshot;
 
 /// How many addresses are followed through aliases while a tenant loads. Mail for a larger alias, or for an alias loop, waits until
 /// the whole tenant is loaded.
-const MAX_ADDRESSES: usize = 64;
+const MAX_FOLLOWED_ADDRESSES: usize = 64;
 
 /// The most on-demand lookups that are remembered as done for a tenant that is still loading. At this limit all are forgotten,
 /// because remote senders can name any number of addresses.
@@ -220,7 +220,7 @@ impl DirectorySnapshot {
 
     fn certainty_of_targets(&self, tenant: TenantId, address: &EmailAddress) -> Certainty {
         let mut waiting = vec![address];
-        for _ in 0..MAX_ADDRESSES {
+        for _ in 0..MAX_FOLLOWED_ADDRESSES {
             let Some(address) = waiting.pop() else {
                 return Certainty::Certain;
             };
@@ -228,7 +228,7 @@ impl DirectorySnapshot {
                 continue;
             }
 
-            match self.certain_owner(tenant, address) {
+            match self.find_owner_if_loaded(tenant, address) {
                 Ok(AddressOwner::Alias(targets)) => waiting.extend(targets),
                 Ok(AddressOwner::Account(account)) => {
                     if let Some(lacking) = self.missing_lookup(tenant, Lookup::Account(*account)) {
@@ -247,7 +247,11 @@ impl DirectorySnapshot {
 
     /// The account, alias or list that has an address, or else the records that must be read first to know. `a+b@` may exist
     /// separately from `a@`, so the tagged form must have been looked up before the untagged form counts.
-    fn certain_owner(&self, tenant: TenantId, address: &EmailAddress) -> Result<&AddressOwner, Certainty> {
+    fn find_owner_if_loaded(
+        &self,
+        tenant: TenantId,
+        address: &EmailAddress,
+    ) -> Result<&AddressOwner, Certainty> {
         for form in [address.clone()].into_iter().chain(self.without_tags(address)) {
             let key = form.lookup_key();
             let owner = self.addresses.get(&key);

@@ -32,7 +32,7 @@ use super::{
 };
 
 /// How many changes have their records preloaded from the store in one batch.
-const CHANGES_AT_ONCE: usize = 2048;
+const CHANGES_PER_BATCH: usize = 2048;
 
 impl DirectorySnapshot {
     /// Reads the whole directory from the store. Unreadable records are logged, counted and skipped. Does blocking I/O.
@@ -136,7 +136,7 @@ impl DirectorySnapshot {
     /// Re-reads the changed records. If a record cannot be read, the snapshot keeps its old version. Does blocking I/O.
     pub fn update(&mut self, view: &View, changes: &[Change]) {
         self.postmasters = Arc::default();
-        for changes in changes.chunks(CHANGES_AT_ONCE) {
+        for changes in changes.chunks(CHANGES_PER_BATCH) {
             directory::preload_changed(view, changes);
             for change in changes {
                 if let Err(error) = self.reread_change(view, change) {

@@ -14,7 +14,7 @@ use store::{
     view::View,
 };
 
-use super::{DirectorySnapshot, validity::read_or};
+use super::{DirectorySnapshot, validity::read_or_strictest};
 
 /// Converts an additional login name to the form in which it is stored and compared.
 pub(crate) fn normalise(name: &str) -> String {
@@ -44,7 +44,7 @@ impl LoginNameIndex {
         };
         self.remove(&name);
 
-        if let Some(owner) = read_or::<LoginNameOwner>(view, key, None) {
+        if let Some(owner) = read_or_strictest::<LoginNameOwner>(view, key, None) {
             let mut names = self.by_account.get(&owner.account).cloned().unwrap_or_default();
             names.push(name.clone());
             names.sort_unstable();

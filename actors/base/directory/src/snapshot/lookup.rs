@@ -51,7 +51,7 @@ impl DirectorySnapshot {
 
     /// Whether mail for `spelling` is delivered to whoever has, or will have, `address`. True if the two are equal, or if
     /// `spelling` is `address` with a `+tag` or in an alias domain, and is not itself an account, alias or list.
-    pub(crate) fn stands_for(&self, spelling: &EmailAddress, address: &EmailAddress) -> bool {
+    pub(crate) fn is_variant_of(&self, spelling: &EmailAddress, address: &EmailAddress) -> bool {
         let main = spelling.domain().name().and_then(|name| self.main_domain(name));
         if spelling.domain() != address.domain() && main != address.domain().name() {
             return false;
@@ -77,7 +77,7 @@ impl DirectorySnapshot {
 
     /// Whether mail for an address is still delivered when the address has no account: on the other server of a split domain, or in
     /// the main domain of an alias domain.
-    pub(crate) fn lives_elsewhere(&self, address: &EmailAddress) -> bool {
+    pub(crate) fn is_delivered_without_account(&self, address: &EmailAddress) -> bool {
         address
             .domain()
             .name()
@@ -93,11 +93,14 @@ impl DirectorySnapshot {
         let candidates = self.candidate_aliases_and_groups(address).into_iter();
         let keys = candidates.filter(|key| match self.addresses.get(*key) {
             Some(AddressOwner::Alias(targets)) => {
-                targets.iter().any(|target| self.stands_for(target, address))
+                targets.iter().any(|target| self.is_variant_of(target, address))
             }
-            Some(AddressOwner::Account(id)) => self
-                .group(*id)
-                .is_some_and(|group| group.guests.iter().any(|guest| self.stands_for(guest, address))),
+            Some(AddressOwner::Account(id)) => self.group(*id).is_some_and(|group| {
+                group
+                    .guests
+                    .iter()
+                    .any(|guest| self.is_variant_of(guest, address))
+            }),
             Some(AddressOwner::List(_)) | None => false,
         });
 

@@ -9,11 +9,11 @@ use super::DirectorySnapshot;
 
 /// A hash of a normalised full name. Two names have the same hash if they differ only in case, accents, letters that look alike
 /// (UTS 39), punctuation or the order of words.
-pub(super) type Shape = [u8; 16];
+pub(super) type NameHash = [u8; 16];
 
 /// Hashes a full name so that names which look alike get the same hash. `None` for a single word, because many people are called
 /// Anna or Support.
-fn shape(name: &str) -> Option<Shape> {
+fn hash_full_name(name: &str) -> Option<NameHash> {
     let is_shown = |letter: &char| !matches!(letter, '\u{300}'..='\u{36f}' | '\u{200b}'..='\u{200d}');
     let letters = String::from_iter(skeleton(&name.to_lowercase()).filter(is_shown)).to_lowercase();
 
@@ -30,16 +30,17 @@ fn shape(name: &str) -> Option<Shape> {
 impl DirectorySnapshot {
     /// Whether a person in the tenant has a full name that looks like `name`. Groups do not count.
     pub fn has_person_named(&self, tenant: TenantId, name: &str) -> bool {
-        !self.names.is_empty() && shape(name).is_some_and(|shape| self.names.contains_key(&(tenant, shape)))
+        !self.names.is_empty()
+            && hash_full_name(name).is_some_and(|shape| self.names.contains_key(&(tenant, shape)))
     }
 
     /// Whether the answer of [`Self::has_person_named`] is final, or could still change while the tenant loads.
     pub fn is_certain_of_name(&self, tenant: TenantId, name: &str) -> bool {
-        self.is_loaded(tenant) || shape(name).is_none() || self.has_person_named(tenant, name)
+        self.is_loaded(tenant) || hash_full_name(name).is_none() || self.has_person_named(tenant, name)
     }
 
     pub(super) fn count_name(&mut self, tenant: TenantId, profile: &Profile, change: i32) {
-        let Some(shape) = shape(&profile.name).filter(|_| profile.group.is_none()) else {
+        let Some(shape) = hash_full_name(&profile.name).filter(|_| profile.group.is_none()) else {
             return;
         };
 
@@ -58,16 +59,16 @@ mod tests {
 
     #[test]
     fn a_name_is_recognised_in_disguise() {
-        let real = shape("Renée Miller");
+        let real = hash_full_name("Renée Miller");
         for disguise in [
             "renee miller",
             "MILLER, Renée",
             "Renée  Mi11er",
             "R\u{435}née Mil\u{200b}ler",
         ] {
-            assert_eq!(shape(disguise), real, "{disguise}");
+            assert_eq!(hash_full_name(disguise), real, "{disguise}");
         }
-        assert_ne!(shape("Renée Miller (Tickets)"), real);
-        assert_eq!(shape("Support"), None);
+        assert_ne!(hash_full_name("Renée Miller (Tickets)"), real);
+        assert_eq!(hash_full_name("Support"), None);
     }
 }

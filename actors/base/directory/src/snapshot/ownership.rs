@@ -16,12 +16,14 @@ impl DirectorySnapshot {
         // Check the account's main address first: if the account refuses mail, that address would resolve to nobody.
         let is_main = self
             .address(account)
-            .is_some_and(|own| self.stands_for(address, own));
+            .is_some_and(|own| self.is_variant_of(address, own));
         if is_main {
             return Ownership::Named;
         }
 
-        if self.is_plainly_shared(&address.lookup_key()) || self.receivers(address, 0) != [account] {
+        if self.sample_has_several_recipients(&address.lookup_key())
+            || self.receivers(address, 0) != [account]
+        {
             Ownership::Foreign
         } else if self.is_owned(address) {
             Ownership::Named

@@ -58,7 +58,7 @@ impl TenantCursor {
 
     /// Finds the records that were deleted from the store: those that the snapshot had before, that are in this page's key range,
     /// and that the page lacks. Returns the changes that remove them from the snapshot.
-    fn missing_from(&self, page: &DirectoryPage, after: &[u8]) -> Vec<Change> {
+    fn find_deleted_records(&self, page: &DirectoryPage, after: &[u8]) -> Vec<Change> {
         let first = self.earlier.partition_point(|key| key.bytes.as_slice() <= after);
         let mut missing = Vec::new();
         for key in self.earlier.iter().skip(first) {
@@ -66,7 +66,7 @@ impl TenantCursor {
                 break;
             }
             if page.keys.binary_search(key).is_err() {
-                missing.extend(change_of(key));
+                missing.extend(change_for_key(key));
             }
         }
         missing
@@ -162,7 +162,7 @@ impl DirectorySnapshot {
             if view.check_available().is_err() {
                 return 0;
             }
-            changes.extend(cursor.missing_from(&page, &after));
+            changes.extend(cursor.find_deleted_records(&page, &after));
             changes.extend(page.access_keys.into_iter().map(Change::Access));
             count = page.keys.len();
             cursor.after = page.next;
@@ -278,7 +278,7 @@ impl DirectorySnapshot {
 }
 
 /// The change that makes a snapshot re-read the record with this key.
-fn change_of(key: &Key) -> Option<Change> {
+fn change_for_key(key: &Key) -> Option<Change> {
     if let Some((tenant, ())) = TENANTS.parse(&key.bytes) {
         Some(Change::Tenant(tenant))
     } else if let Some((tenant, name)) = DOMAINS.parse(&key.bytes) {

@@ -24,7 +24,7 @@ impl Part {
     pub(super) fn addresses(whole: &EmailAddress, recipients: usize) -> Option<Vec<EmailAddress>> {
         let count = recipients.div_ceil(AVERAGE_PART_RECIPIENTS);
         let address = |number| {
-            with_local(
+            with_local_part(
                 whole,
                 &format!("{}+part-{number}-of-{count}", whole.local().as_str()),
             )
@@ -43,7 +43,7 @@ impl Part {
         };
         (1..=part.count)
             .contains(&part.number)
-            .then_some((with_local(address, local)?, part))
+            .then_some((with_local_part(address, local)?, part))
     }
 
     /// Keeps only the routes of the recipients that the hash assigns to this part of a large alias or group.
@@ -59,6 +59,6 @@ impl Part {
     }
 }
 
-fn with_local(address: &EmailAddress, local: &str) -> Option<EmailAddress> {
+fn with_local_part(address: &EmailAddress, local: &str) -> Option<EmailAddress> {
     EmailAddress::new(LocalPart::from_content(local).ok()?, address.domain().clone()).ok()
 }

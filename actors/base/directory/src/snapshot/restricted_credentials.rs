@@ -15,7 +15,7 @@ use store::{
     view::View,
 };
 
-use super::{DirectorySnapshot, access_index::IndexedCredential, validity::read_or};
+use super::{DirectorySnapshot, access_index::IndexedCredential, validity::read_or_strictest};
 use crate::credentials::access::value::Access;
 
 struct Entry {
@@ -40,7 +40,7 @@ impl RestrictedIndex {
         };
 
         self.0.remove_mut(&account);
-        if let Some(RestrictedCredentials(credentials)) = read_or(view, key, None) {
+        if let Some(RestrictedCredentials(credentials)) = read_or_strictest(view, key, None) {
             let entries = credentials.into_iter().map(|credential| Entry {
                 source: credential.source,
                 protocols: credential.protocols,

@@ -44,7 +44,7 @@ impl DirectorySnapshot {
 
     /// Whether an address is [`root@HOSTNAME`](Self::is_root_address), and no account, alias or list has that address.
     pub fn is_implied_root_address(&self, address: &EmailAddress) -> bool {
-        self.is_root_address(address) && !self.is_named(address)
+        self.is_root_address(address) && !self.has_non_wildcard_owner(address)
     }
 
     /// Whether an address is root in the default domain or in one of its alias domains, with any tag.
@@ -62,13 +62,13 @@ impl DirectorySnapshot {
     }
 
     /// Whether an address is root, either at the host name or in the default domain.
-    fn means_root(&self, address: &EmailAddress) -> bool {
+    fn is_any_root_address(&self, address: &EmailAddress) -> bool {
         self.is_root_address(address) || self.is_root_in_default_domain(address)
     }
 
     /// Whether an account, alias or list has this address, ignoring tags and alias domains. A wildcard alias such as `r*` does not
     /// count.
-    fn is_named(&self, address: &EmailAddress) -> bool {
+    fn has_non_wildcard_owner(&self, address: &EmailAddress) -> bool {
         let in_main_domain = self.in_main_domain(address);
         let mut spellings = [address].into_iter().chain(&in_main_domain);
         spellings.any(|spelling| self.find_untagged(spelling).is_some())
@@ -76,7 +76,7 @@ impl DirectorySnapshot {
 
     /// Whether an address is root's, and only a wildcard alias would take its mail.
     pub(super) fn is_root_by_pattern(&self, address: &EmailAddress) -> bool {
-        self.means_root(address) && self.is_owned(address) && !self.is_named(address)
+        self.is_any_root_address(address) && self.is_owned(address) && !self.has_non_wildcard_owner(address)
     }
 
     /// Returns `root@HOSTNAME` as a replacement for the target of an alias, if the target is root in the default domain and only
@@ -148,7 +148,7 @@ impl DirectorySnapshot {
         named: &EmailAddress,
         receiver: &EmailAddress,
     ) -> bool {
-        if self.means_root(named) || self.means_root(receiver) {
+        if self.is_any_root_address(named) || self.is_any_root_address(receiver) {
             return true;
         }
         if named == receiver || self.is_owned(named) {
@@ -169,7 +169,7 @@ impl DirectorySnapshot {
     /// report.
     pub fn operators_behind_root(&self) -> Option<(EmailAddress, TenantId, Routes)> {
         let mut operators = self.operator_addresses();
-        operators.retain(|address| !self.means_root(address));
+        operators.retain(|address| !self.is_any_root_address(address));
         let first = operators.first()?.clone();
 
         match self.expand_targets_of_root(self.tenant_for(&first), &first, operators) {
@@ -193,7 +193,10 @@ impl DirectorySnapshot {
             return None;
         }
 
-        for address in own_addresses.iter().filter(|address| self.is_named(address)) {
+        for address in own_addresses
+            .iter()
+            .filter(|address| self.has_non_wildcard_owner(address))
+        {
             if let Resolution::Local(tenant, routes) =
                 self.expand_without_catch_alls(self.tenant_for(address), address)
             {

@@ -46,24 +46,24 @@ impl ValidityIndex {
 
         if let Some((tenant, account)) = ACCESS_EPOCHS.parse(&key.bytes).and_then(of_account) {
             self.epochs.remove_mut(&account);
-            if let Some(epoch) = read_or(view, key, Some(DAMAGED_EPOCH)) {
+            if let Some(epoch) = read_or_strictest(view, key, Some(DAMAGED_EPOCH)) {
                 self.epochs.insert_mut(account, (tenant, epoch));
             }
         } else if let Some((tenant, account)) = PASSKEYS.parse(&key.bytes).and_then(of_account) {
             self.passkeys.remove_mut(&account);
-            if let Some(Passkeys { keys, .. }) = read_or(view, key, None) {
+            if let Some(Passkeys { keys, .. }) = read_or_strictest(view, key, None) {
                 let fingerprints = keys.iter().map(|passkey| Fingerprint::of(&passkey.id));
                 self.passkeys
                     .insert_mut(account, (tenant, fingerprints.collect()));
             }
         } else if let Some((tenant, id)) = SESSION_DETAILS.parse(&key.bytes) {
             self.sessions.remove_mut(&id);
-            if let Some(details) = read_or(view, key, None) {
+            if let Some(details) = read_or_strictest(view, key, None) {
                 self.sessions.insert_mut(id, (tenant, details));
             }
         } else if let Some((tenant, _)) = SESSION_POLICIES.parse(&key.bytes) {
             self.policies.remove_mut(&tenant);
-            if let Some(policy) = read_or(view, key, Some(SessionPolicy { remember_days: 0 })) {
+            if let Some(policy) = read_or_strictest(view, key, Some(SessionPolicy { remember_days: 0 })) {
                 self.policies.insert_mut(tenant, policy);
             }
         }
@@ -89,7 +89,7 @@ impl ValidityIndex {
 }
 
 /// Reads a record. If the record cannot be read, logs the error and returns `strictest`, the fallback that grants the least access.
-pub(super) fn read_or<R: Record>(view: &View, key: &Key, strictest: Option<R>) -> Option<R> {
+pub(super) fn read_or_strictest<R: Record>(view: &View, key: &Key, strictest: Option<R>) -> Option<R> {
     read::record(view, key).unwrap_or_else(|error| {
         tracing::error!(target: "angarium::directory", record = R::NAME, %error, "cannot read a record on which logins depend; some of them end");
         strictest

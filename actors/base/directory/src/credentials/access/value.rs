@@ -11,17 +11,17 @@ use store::record::{
 };
 
 /// The IMAP ACL rights `lr`: reading a folder, without setting `\Seen`.
-pub(crate) const READING: Rights = Rights::LOOKUP.with(Rights::READ);
+pub(crate) const READ_RIGHTS: Rights = Rights::LOOKUP.with(Rights::READ);
 
 /// The IMAP ACL rights `lisw`: adding drafts with their flags.
-const DRAFTING: Rights = Rights::LOOKUP
+const DRAFT_RIGHTS: Rights = Rights::LOOKUP
     .with(Rights::INSERT)
     .with(Rights::SEEN)
     .with(Rights::WRITE);
 
 /// The IMAP ACL rights `lrswite`: every action on the messages of a folder, but none on the folder itself.
-pub(crate) const CHANGING: Rights = READING
-    .with(DRAFTING)
+pub(crate) const WRITE_RIGHTS: Rights = READ_RIGHTS
+    .with(DRAFT_RIGHTS)
     .with(Rights::DELETE_MESSAGES)
     .with(Rights::EXPUNGE);
 
@@ -78,10 +78,10 @@ impl Access {
         let named = restriction.folders.iter().find(|(id, _)| *id == mailbox);
         let mut allowed = named.map_or(Rights::NONE, |(_, rights)| *rights);
         if restriction.reads_all_folders {
-            allowed = allowed.with(READING);
+            allowed = allowed.with(READ_RIGHTS);
         }
         if restriction.drafts == Some(mailbox) {
-            allowed = allowed.with(DRAFTING);
+            allowed = allowed.with(DRAFT_RIGHTS);
         }
 
         granted.without(Rights::ALL.without(allowed))
@@ -151,7 +151,10 @@ impl Access {
         };
 
         let highest_level = restriction.calendars.max(restriction.contacts);
-        let changes_folder = restriction.folders.iter().any(|(_, rights)| *rights != READING);
+        let changes_folder = restriction
+            .folders
+            .iter()
+            .any(|(_, rights)| *rights != READ_RIGHTS);
         let writes =
             changes_folder || restriction.drafts.is_some() || highest_level > Some(AccessLevel::Read);
         let reads_mail = restriction.reads_all_folders || !restriction.folders.is_empty();
@@ -197,7 +200,7 @@ mod tests {
     #[test]
     fn a_restriction_only_takes_rights_away() {
         let mut restriction = Restriction {
-            folders: vec![(NAMED, CHANGING)],
+            folders: vec![(NAMED, WRITE_RIGHTS)],
             drafts: Some(DRAFTS),
             ..Restriction::default()
         };
@@ -211,7 +214,7 @@ mod tests {
             ["lrswite", "lrswi", "lr"]
         );
         assert_eq!(letters(&Access::nothing(), Rights::ALL), ["", "", ""]);
-        assert_eq!(letters(&Access::FULL, READING), ["lr", "lr", "lr"]);
+        assert_eq!(letters(&Access::FULL, READ_RIGHTS), ["lr", "lr", "lr"]);
     }
 
     #[test]

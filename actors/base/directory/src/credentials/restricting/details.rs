@@ -11,7 +11,7 @@ use store::{read::mailbox::names, record::collection::AccessLevel};
 
 use super::CollectionAccess;
 use crate::{
-    credentials::access::{Access, READING},
+    credentials::access::{Access, READ_RIGHTS},
     current_snapshot,
 };
 
@@ -90,7 +90,7 @@ impl RestrictionDetails {
             ..Self::default()
         };
         for (id, rights) in &restriction.folders {
-            if *rights == READING {
+            if *rights == READ_RIGHTS {
                 details.read.extend(label(*id));
             } else {
                 details.write.extend(label(*id));
@@ -129,7 +129,7 @@ impl RestrictionDetails {
     }
 
     /// Describes the folders and sender addresses that the credential has lost since it was created.
-    fn losses(&self) -> Vec<String> {
+    fn describe_lost_access(&self) -> Vec<String> {
         let mut losses = Vec::new();
         match self.deleted_folders {
             0 => {}
@@ -191,9 +191,9 @@ impl fmt::Display for RestrictionDetails {
             return f.write_str("nothing: its folders were deleted");
         }
         if parts.is_empty() {
-            return write!(f, "nothing: {}", self.losses().join("; "));
+            return write!(f, "nothing: {}", self.describe_lost_access().join("; "));
         }
-        parts.extend(self.losses());
+        parts.extend(self.describe_lost_access());
         f.write_str(&parts.join("; "))
     }
 }

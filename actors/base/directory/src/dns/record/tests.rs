@@ -192,7 +192,7 @@ fn what_is_shown_can_be_pasted_without_a_loss() {
         let mut record = records(&SETTINGS, &[]).into_iter().find(is_meant).unwrap();
         let published = [published.to_owned()];
 
-        record.keep_published(&published);
+        record.merge_published_value(&published);
 
         assert_eq!((record.compare(&published).0, &*record.value), (state, shown));
     }

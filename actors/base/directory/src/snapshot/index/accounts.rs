@@ -7,7 +7,7 @@ use super::{Edit, TenantIndex, hash};
 use crate::snapshot::{DirectoryAccount, DirectorySnapshot};
 
 /// The `Origin::source` of accounts that SCIM has added. The source of accounts that SCIM has deleted has this text as a prefix.
-const SCIM: &str = "scim";
+const SCIM_SOURCE: &str = "scim";
 
 /// An indexed subset of a tenant's accounts, which can be listed and counted without scanning the other accounts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +50,7 @@ impl TenantIndex {
             self.sets.edit(edit, (AccountSet::Receivers, id));
         }
         if let Some(origin) = &account.profile.origin
-            && origin.source.starts_with(SCIM)
+            && origin.source.starts_with(SCIM_SOURCE)
         {
             self.edit_scim_resource(edit, id, account, origin);
         }
@@ -62,7 +62,7 @@ impl TenantIndex {
     }
 
     fn edit_scim_resource(&mut self, edit: Edit, id: AccountId, account: &DirectoryAccount, origin: &Origin) {
-        if origin.source == SCIM {
+        if origin.source == SCIM_SOURCE {
             let set = if account.profile.group.is_some() {
                 AccountSet::ScimGroups
             } else {

@@ -12,7 +12,7 @@ use super::{Edit, SortedSet, Visits, hash};
 /// How many leading bytes of each suffix are indexed. Eight bytes fit into a `u64`.
 const SUFFIX_BYTES: usize = 8;
 /// The most substrings of the search terms that one search looks up in the suffix index.
-const MAX_LOOKUPS: usize = 16;
+const MAX_LOOKUPS_PER_SEARCH: usize = 16;
 /// A search alternates between scanning the address list and reading the inverted index. It reads this many index entries
 /// (postings) for each scanned address, which takes about as long as the caller's test of that address.
 const POSTINGS_PER_ENTRY: usize = 16;
@@ -82,7 +82,7 @@ impl AddressList {
     /// caller must filter out.
     pub(super) fn search<'a>(&'a self, texts: &[String], after: &str, visits: &'a Visits) -> Search<'a> {
         let mut lookups = Vec::new();
-        for part in wanted_parts(texts).iter().take(MAX_LOOKUPS) {
+        for part in substrings_to_look_up(texts).iter().take(MAX_LOOKUPS_PER_SEARCH) {
             let entries = self.with_suffix_between(first_bytes(part, 0), first_bytes(part, u8::MAX));
             lookups.push(Lookup {
                 unread: Box::new(visits.count(entries)),
@@ -206,7 +206,7 @@ fn indexed_words(address: &EmailAddress, name: &str) -> Vec<String> {
 
 /// The strings to look up for a search: each word of the texts, and also the last bytes of each long word. Many long words may
 /// begin alike, as telephone numbers do.
-fn wanted_parts(texts: &[String]) -> Vec<String> {
+fn substrings_to_look_up(texts: &[String]) -> Vec<String> {
     let mut parts = Vec::new();
     for word in texts.iter().flat_map(|text| split_words(text)) {
         let mut starts = word.len().saturating_sub(SUFFIX_BYTES)..word.len();

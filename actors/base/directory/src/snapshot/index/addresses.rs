@@ -93,7 +93,7 @@ impl DirectorySnapshot {
         text: &'a str,
     ) -> impl Iterator<Item = AccountId> {
         self.search_addresses(tenant, AddressKind::Alias, &[text.to_owned()], "")
-            .filter(move |key| key.contains(text) && !self.is_plainly_shared(key))
+            .filter(move |key| key.contains(text) && !self.sample_has_several_recipients(key))
             .filter_map(move |key| self.local_user(&EmailAddress::parse_utf8(key).ok()?))
             .filter(move |account| self.tenant(*account) == Some(tenant))
     }

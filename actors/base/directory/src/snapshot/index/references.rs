@@ -13,8 +13,8 @@ use store::record::{directory::AddressOwner, people::GroupMail};
 use super::{CountedMap, Edit, SortedSet, hash};
 use crate::snapshot::{DirectoryAccount, DirectorySnapshot};
 
-/// How many targets of each alias, or members of each group, [`DirectorySnapshot::is_plainly_shared`] examines.
-const SAMPLE_SIZE: usize = 16;
+/// How many targets of each alias, or members of each group, [`DirectorySnapshot::sample_has_several_recipients`] examines.
+const MAX_SAMPLED_RECIPIENTS: usize = 16;
 
 type Addresses = CountedMap<String, AddressOwner>;
 
@@ -73,7 +73,7 @@ impl References {
     fn edit(&mut self, edit: Edit, target: &str, referrer: Referrer, addresses: &Addresses) {
         self.by_target.edit(edit, (hash(target), referrer));
         if !addresses.contains_key(target) && (edit == Edit::Add || !self.is_target(target)) {
-            self.unowned.edit(edit, domain_first(target));
+            self.unowned.edit(edit, put_domain_first(target));
         }
     }
 
@@ -82,7 +82,7 @@ impl References {
     pub(super) fn set_owned(&mut self, key: &str, is_owned: bool) {
         if self.is_target(key) {
             let edit = if is_owned { Edit::Remove } else { Edit::Add };
-            self.unowned.edit(edit, domain_first(key));
+            self.unowned.edit(edit, put_domain_first(key));
         }
     }
 
@@ -103,7 +103,7 @@ impl References {
     }
 }
 
-fn domain_first(key: &str) -> Box<str> {
+fn put_domain_first(key: &str) -> Box<str> {
     let (local, domain) = key.rsplit_once('@').expect_or_default("a lookup key has an @");
     format!("{domain}@{local}").into()
 }
@@ -187,7 +187,7 @@ impl DirectorySnapshot {
         for referrer in self.referrers(&address.lookup_key()) {
             match referrer {
                 Referrer::Alias(alias) => keys.push(&**alias),
-                Referrer::Group(group) => keys.extend(self.key_of(*group)),
+                Referrer::Group(group) => keys.extend(self.address_key_of(*group)),
                 Referrer::CatchAll(_) | Referrer::Sender(_) => {}
             }
         }
@@ -219,7 +219,7 @@ impl DirectorySnapshot {
         false
     }
 
-    fn key_of(&self, account: AccountId) -> Option<&str> {
+    fn address_key_of(&self, account: AccountId) -> Option<&str> {
         self.accounts.get(&account)?.addresses.first().map(String::as_str)
     }
 
@@ -227,7 +227,7 @@ impl DirectorySnapshot {
     pub(in crate::snapshot) fn own_aliases(&self, account: AccountId) -> Vec<EmailAddress> {
         // Walk backwards from the account, and collect every address that may lead to it.
         let mut reached = BTreeSet::new();
-        let mut waiting = Vec::from_iter(self.key_of(account));
+        let mut waiting = Vec::from_iter(self.address_key_of(account));
         while let Some(key) = waiting.pop() {
             if !reached.insert(key) {
                 continue;
@@ -235,14 +235,19 @@ impl DirectorySnapshot {
             for referrer in self.referrers(key) {
                 match referrer {
                     Referrer::Alias(other) | Referrer::CatchAll(other) => waiting.push(other),
-                    Referrer::Group(group) => waiting.extend(self.key_of(*group)),
+                    Referrer::Group(group) => waiting.extend(self.address_key_of(*group)),
                     Referrer::Sender(_) => {}
                 }
             }
             if let Some(AddressOwner::Account(member)) = self.addresses.get(key)
                 && let Some(profile) = self.profile(*member)
             {
-                waiting.extend(profile.groups.iter().filter_map(|group| self.key_of(*group)));
+                waiting.extend(
+                    profile
+                        .groups
+                        .iter()
+                        .filter_map(|group| self.address_key_of(*group)),
+                );
             }
         }
 
@@ -250,7 +255,7 @@ impl DirectorySnapshot {
         let mut aliases = Vec::new();
         for key in reached {
             if matches!(self.addresses.get(key), Some(AddressOwner::Alias(_)))
-                && !self.is_plainly_shared(key)
+                && !self.sample_has_several_recipients(key)
                 && let Ok(alias) = EmailAddress::parse(key.as_bytes())
                 && self.local_user(&alias) == Some(account)
             {
@@ -262,7 +267,7 @@ impl DirectorySnapshot {
 
     /// Whether a small sample of the recipients of an address already contains two people. This shortcut avoids resolving a large
     /// alias, such as one for the whole staff.
-    pub(in crate::snapshot) fn is_plainly_shared(&self, key: &str) -> bool {
+    pub(in crate::snapshot) fn sample_has_several_recipients(&self, key: &str) -> bool {
         let mut people = 0;
         let mut seen = BTreeSet::new();
         let mut waiting = vec![key.to_owned()];
@@ -276,16 +281,21 @@ impl DirectorySnapshot {
             }
             match owner {
                 Some(AddressOwner::Alias(targets)) => {
-                    waiting.extend(targets.iter().take(SAMPLE_SIZE).map(EmailAddress::lookup_key));
+                    waiting.extend(
+                        targets
+                            .iter()
+                            .take(MAX_SAMPLED_RECIPIENTS)
+                            .map(EmailAddress::lookup_key),
+                    );
                 }
                 Some(AddressOwner::Account(id)) => match self.group(*id).map(|group| group.mail) {
                     None => people += usize::from(!self.is_suspended(*id)),
                     Some(GroupMail::Mailbox | GroupMail::Refused) => {}
                     Some(_) => {
-                        let members = self.members(*id).take(SAMPLE_SIZE);
+                        let members = self.members(*id).take(MAX_SAMPLED_RECIPIENTS);
                         waiting.extend(
                             members
-                                .filter_map(|member| self.key_of(member))
+                                .filter_map(|member| self.address_key_of(member))
                                 .map(str::to_owned),
                         );
                     }

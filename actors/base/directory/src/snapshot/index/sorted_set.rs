@@ -7,7 +7,7 @@ use std::{iter, mem, sync::Arc};
 
 use super::Edit;
 
-const MAX_ITEMS: usize = if cfg!(test) { 4 } else { 64 };
+const MAX_ITEMS_PER_NODE: usize = if cfg!(test) { 4 } else { 64 };
 /// The capacity of a full leaf grows by this many items. Doubling the capacity would leave a third of the memory unused.
 const LEAF_GROWTH_ITEMS: usize = 8;
 
@@ -135,10 +135,10 @@ impl<T: Ord + Clone> SortedSet<T> {
 
     /// If the top node is full, splits off its upper half. Returns the lower bound of that half, and the half.
     fn split_if_full(&mut self) -> Option<(T, Self)> {
-        if self.node.items.len() < MAX_ITEMS {
+        if self.node.items.len() < MAX_ITEMS_PER_NODE {
             return None;
         }
-        let middle = MAX_ITEMS / 2;
+        let middle = MAX_ITEMS_PER_NODE / 2;
         let node = Arc::make_mut(&mut self.node);
         let bound = node.items.get(middle)?.clone();
 

@@ -36,7 +36,7 @@ impl PolicyIndex {
     }
 }
 
-fn turned_off_in(tier: &Tier) -> Vec<SelfService> {
+fn features_disabled_by_tier(tier: &Tier) -> Vec<SelfService> {
     let mut features = Vec::new();
     if !tier.allow_masks {
         features.push(SelfService::Masks);
@@ -51,7 +51,7 @@ fn turned_off_in(tier: &Tier) -> Vec<SelfService> {
 }
 
 /// Whether a list of disabled features disables `feature`. Disabling connected accounts also disables sending through them.
-fn rules_out<'a>(turned_off: impl IntoIterator<Item = &'a SelfService>, feature: SelfService) -> bool {
+fn disables_feature<'a>(turned_off: impl IntoIterator<Item = &'a SelfService>, feature: SelfService) -> bool {
     turned_off.into_iter().any(|&off| {
         off == feature || (off == SelfService::ConnectedAccounts && feature == SelfService::ProviderSending)
     })
@@ -61,7 +61,7 @@ impl DirectorySnapshot {
     pub(in crate::snapshot) fn configure_self_service(&mut self, config: &Config) {
         let mut by_tier = HashMap::new();
         for (name, tier) in &config.tiers {
-            by_tier.insert(name.clone(), turned_off_in(tier));
+            by_tier.insert(name.clone(), features_disabled_by_tier(tier));
         }
         self.turned_off_by_tier = Arc::new(by_tier);
     }
@@ -88,12 +88,12 @@ impl DirectorySnapshot {
     pub fn tier_allows(&self, tenant: TenantId, feature: SelfService) -> bool {
         let tier = self.plan(tenant).and_then(|plan| plan.tier.as_ref());
         let turned_off = tier.and_then(|tier| self.turned_off_by_tier.get(tier));
-        !turned_off.is_some_and(|turned_off| rules_out(turned_off, feature))
+        !turned_off.is_some_and(|turned_off| disables_feature(turned_off, feature))
     }
 
     /// Whether the tenant's own rule allows a feature, whatever its tier says.
     pub fn tenant_allows(&self, tenant: TenantId, feature: SelfService) -> bool {
         let rule = self.policy.self_service_rules.get(&tenant);
-        !rule.is_some_and(|rule| rules_out(&rule.turned_off, feature))
+        !rule.is_some_and(|rule| disables_feature(&rule.turned_off, feature))
     }
 }
