@@ -12,11 +12,12 @@ use crate::settings::Settings;
 /// The default time limit for [`Actor::pre_start`], which therefore must not wait for other hosts.
 pub const START_LIMIT: Duration = Duration::from_secs(10);
 
-/// A class of actors. The type itself has no data: `pre_start` makes the state from the arguments.
+/// The behaviour of one class (type) of actors. The implementing type has no data: `pre_start` makes the state from the arguments.
 ///
 /// Implementations use `async fn`.
 pub trait Actor: Sized + Send + Sync + 'static {
-    /// The name in the tree, in crash reports and in metrics: `"smtp_session"`.
+    /// The name of this class of actors in listings of the supervision tree, in crash reports and in metrics, such as
+    /// `"smtp_session"`.
     const CLASS: &'static str;
 
     /// The time limit for `pre_start`. A start that takes longer counts as a crash.
@@ -68,7 +69,7 @@ pub trait Actor: Sized + Send + Sync + 'static {
     }
 }
 
-/// The answer to [`Actor::drain`].
+/// Says when an actor that was asked to shut down gracefully will end. [`Actor::drain`] returns this value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Drained {
     /// The actor ends when it has handled the messages in its mailbox.

@@ -38,7 +38,7 @@ pub enum CallError {
 pub struct Unavailable;
 
 /// A timeout so long that adding it to the clock would overflow is replaced by one year.
-pub(crate) const A_YEAR: Duration = Duration::from_secs(86_400 * 365);
+pub(crate) const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(86_400 * 365);
 
 impl<M: Send + 'static> Address<M> {
     pub(crate) fn new(slot: Arc<Slot>) -> Self {
@@ -64,7 +64,7 @@ impl<M: Send + 'static> Address<M> {
     /// Asks the actor to describe its state. Returns `None` if the actor is not running.
     pub async fn inspect(&self) -> Option<Inspection> {
         let (reply, answer) = oneshot::channel();
-        self.slot.control(Control::Inspect(reply));
+        self.slot.send_control(Control::Inspect(reply));
         answer.await.ok()
     }
 
@@ -91,8 +91,8 @@ impl<M: Send + 'static> Address<M> {
         sending.cast(msg)
     }
 
-    /// Starts the actor if it is an idle on-demand child or lies in an idle branch. An actor that is just ending is started
-    /// again afterwards. Returns without waiting for the start.
+    /// Starts the actor if it is started on demand and is not running, or if it belongs to such a subtree (see
+    /// [`crate::Branches`]). An actor that is just ending is started again afterwards. Returns without waiting for the start.
     pub fn start(&self) {
         self.slot.start_on_demand();
     }
@@ -139,7 +139,7 @@ impl<M> fmt::Debug for Address<M> {
     }
 }
 
-/// An address with the subject of the next message.
+/// An actor's address, together with the [`Subject`] (such as an email or an account) that the next message is about.
 #[derive(Debug)]
 #[must_use = "nothing is sent until `cast` or `call`"]
 pub struct AddressWithSubject<'a, M> {
@@ -162,7 +162,7 @@ impl<M: Send + 'static> AddressWithSubject<'_, M> {
         msg: impl FnOnce(Reply<R>) -> M,
     ) -> Result<R, CallError> {
         let now = Instant::now();
-        let deadline = now.checked_add(deadline).unwrap_or(now + A_YEAR);
+        let deadline = now.checked_add(deadline).unwrap_or(now + OVERFLOW_TIMEOUT);
         let (reply, answer) = Reply::pair();
         let message = SentMessage::new(msg(reply), NanoInstant::at(now), self.subject);
 
@@ -192,7 +192,7 @@ async fn send_when_running(
 ) -> Result<u64, CallError> {
     loop {
         let mut changed = pin!(slot.changed.notified());
-        // Register for the notification before the slot's phase is read, so that no change of phase is missed in between.
+        // Register for the notification before checking whether the actor runs, so that a start or stop in between is not missed.
         changed.as_mut().enable();
 
         if !slot.start_on_demand() {

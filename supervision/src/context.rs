@@ -12,7 +12,7 @@ use crate::crash::{CrashKind, CrashReport, Subject};
 use crate::mailbox::{Mailbox, NanoInstant, SentMessage};
 use crate::run::Run;
 use crate::settings::Settings;
-use crate::slot::{Below, Phase, Slot};
+use crate::slot::{Phase, Slot, SlotChildren};
 use crate::task::Tasks;
 
 /// An actor's handle to its own address, settings, tasks and timers. It is passed to the functions of [`crate::Actor`].
@@ -46,13 +46,14 @@ impl<M: Send + 'static> Context<M> {
         self.run.tree.settings()
     }
 
-    /// How often actors of the tree have crashed on `subject`. Counts are kept for at most [`crate::CRASH_SUBJECTS`] subjects.
+    /// How often actors of the tree have crashed while handling a message about `subject`, such as one email. Counts are kept for
+    /// at most [`crate::CRASH_SUBJECTS`] subjects.
     pub fn crashes(&self, subject: Subject) -> u32 {
         self.run.tree.crashes.of(subject)
     }
 
-    /// The report of the last crash on `subject`, if it is among the latest [`crate::CRASH_REPORTS`] reports. Kills do not
-    /// count.
+    /// The report of the last crash while handling a message about `subject`, if it is among the latest [`crate::CRASH_REPORTS`]
+    /// reports. Kills do not count.
     pub fn last_crash(&self, subject: Subject) -> Option<Arc<CrashReport>> {
         let mut reports = self.run.tree.crashes.latest().into_iter();
         reports.rfind(|report| report.subject == Some(subject) && report.kind != CrashKind::Killed)
@@ -79,10 +80,10 @@ impl<M: Send + 'static> Context<M> {
         Tasks::of(Some(self.run.task_owner()))
     }
 
-    /// Reports a panic that a task has caught with [`crate::catching`] because the panic concerns only one subject. The actor
-    /// keeps running.
+    /// Reports a panic that a task has caught with [`crate::catching`] because the panic concerns only `subject`, such as one
+    /// email. The actor keeps running.
     pub fn task_crashed(&self, panic: String, subject: Subject) {
-        self.run.crashed(CrashKind::Panic, panic, Some(subject));
+        self.run.record_crash(CrashKind::Panic, panic, Some(subject));
     }
 
     /// Ends this actor when it has handled the messages in its mailbox. A permanent child is restarted.
@@ -93,13 +94,13 @@ impl<M: Send + 'static> Context<M> {
     /// Ends this actor, an idle on-demand child, once it has handled the messages in its mailbox. Calls that arrive meanwhile
     /// start the actor again, so no message is lost. Has no effect during a shutdown.
     ///
-    /// An actor in a branch of [`crate::Branches`] ends the whole branch. If messages to this actor may be lost by that, the
-    /// branch starts again.
+    /// If this actor belongs to an on-demand subtree (a branch of [`crate::Branches`]), the whole subtree ends. The subtree starts
+    /// again if messages were still waiting for this actor.
     pub fn passivate(&self) {
         let Some(slot) = self.enclosing_dynamic_child() else {
             return;
         };
-        if !slot.shift(Phase::Up, Phase::Passivating) {
+        if !slot.compare_and_set_phase(Phase::Up, Phase::Passivating) {
             return;
         }
 
@@ -107,18 +108,20 @@ impl<M: Send + 'static> Context<M> {
             mailbox.stop();
         }
 
-        // A branch ends without waiting until this actor has emptied its mailbox, so waiting messages would be lost.
+        // An on-demand subtree (a branch) ends without waiting until this actor has emptied its mailbox, so waiting messages would
+        // be lost.
         let is_branch = !Arc::ptr_eq(&slot, &self.run.slot);
         if is_branch && self.mailbox.depth() > 1 {
             slot.start_on_demand();
         }
     }
 
-    /// The nearest slot whose parent is a dynamic supervisor: this actor's own slot, or the slot of its branch.
+    /// Finds the nearest place in the tree whose parent is a dynamic supervisor: either this actor's own place, or the root of the
+    /// on-demand subtree that contains this actor.
     fn enclosing_dynamic_child(&self) -> Option<Arc<Slot>> {
         let mut slot = Arc::clone(&self.run.slot);
         while let Some(parent) = slot.parent() {
-            if matches!(parent.below, Below::Pool(_)) {
+            if matches!(parent.below, SlotChildren::Pool(_)) {
                 return Some(slot);
             }
             slot = parent;
@@ -128,11 +131,11 @@ impl<M: Send + 'static> Context<M> {
 
     /// Sends `msg` to this actor after `delay`, unless the returned timer is dropped first.
     pub fn after(&self, delay: Duration, msg: M) -> Timer {
-        self.when(async move { tokio::time::sleep(delay).await }, msg)
+        self.send_when(async move { tokio::time::sleep(delay).await }, msg)
     }
 
     /// Sends `msg` to this actor when the future `event` has completed, unless the returned timer is dropped first.
-    pub(crate) fn when(&self, event: impl Future<Output = ()> + Send + 'static, msg: M) -> Timer {
+    pub(crate) fn send_when(&self, event: impl Future<Output = ()> + Send + 'static, msg: M) -> Timer {
         let message = SentMessage::new(msg, NanoInstant::NEVER, None);
         Timer::start(Arc::clone(&self.mailbox), event, message)
     }
@@ -144,7 +147,7 @@ impl<M: Send + 'static> Context<M> {
 
 impl<M> Drop for Context<M> {
     fn drop(&mut self) {
-        self.run.vacate();
+        self.run.release_actor();
     }
 }
 

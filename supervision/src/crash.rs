@@ -12,7 +12,8 @@ use tokio::sync::Notify;
 /// How many of the latest crash reports are kept for the whole tree.
 pub const CRASH_REPORTS: usize = 256;
 
-/// The number of subjects for which crashes are counted. A further subject evicts the subject whose last crash is oldest.
+/// The maximum number of subjects (such as emails or accounts) for which crashes are counted. A further subject evicts the subject
+/// whose last crash is oldest.
 pub const CRASH_SUBJECTS: usize = 4096;
 
 /// The text of a crash report is truncated to this many bytes, because a panic may print a whole email.
@@ -94,7 +95,7 @@ impl fmt::Display for CrashReport {
 
 /// The crash history of a supervision tree, shared by all its actors.
 #[derive(Debug, Default)]
-pub(crate) struct Crashes {
+pub(crate) struct SharedCrashHistory {
     history: Mutex<CrashHistory>,
     /// Notified when a report was added.
     added: Notify,
@@ -111,8 +112,9 @@ struct CrashHistory {
     untaken: usize,
 }
 
-impl Crashes {
-    /// Adds a report. A kill is not counted against the subject, because the message did not cause the kill.
+impl SharedCrashHistory {
+    /// Adds a crash report, and counts the crash for its subject (such as the email that was being handled). A kill is not counted,
+    /// because the subject did not cause the kill.
     pub(crate) fn add(&self, report: Arc<CrashReport>) {
         let mut history = self.history();
         if let Some(subject) = report.subject
@@ -198,7 +200,8 @@ mod tests {
     use std::time::{Duration, SystemTime};
 
     use super::{
-        CRASH_REPORTS, CRASH_SUBJECTS, CRASH_TEXT, CrashKind, CrashReport, Crashes, Subject, truncate_text,
+        CRASH_REPORTS, CRASH_SUBJECTS, CRASH_TEXT, CrashKind, CrashReport, SharedCrashHistory, Subject,
+        truncate_text,
     };
 
     fn report(kind: CrashKind, subject: Option<u128>) -> Arc<CrashReport> {
@@ -215,7 +218,7 @@ mod tests {
 
     #[test]
     fn counts_crashes_by_subject_but_not_kills() {
-        let crashes = Crashes::default();
+        let crashes = SharedCrashHistory::default();
         let subject = Subject::new("message", 7);
         for (kind, expected) in [
             (CrashKind::Panic, 1),
@@ -234,7 +237,7 @@ mod tests {
 
     #[test]
     fn forgets_the_subject_with_the_oldest_crash() {
-        let crashes = Crashes::default();
+        let crashes = SharedCrashHistory::default();
         for id in 0..CRASH_SUBJECTS as u128 {
             crashes.add(report(CrashKind::Panic, Some(id)));
         }

@@ -1,4 +1,4 @@
-//! The reasons for which the run of an actor ends, and the switch that kills a run.
+//! The reasons for which one run (execution) of an actor ends, and the handle with which a run is killed.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::crash::{CrashKind, Subject};
 use crate::mailbox::Mailbox;
 
 /// The reason why a run of an actor ended.
-pub(crate) enum End {
+pub(crate) enum EndReason {
     /// The actor stopped by itself, or its supervisor stopped it.
     Stopped,
     Crashed {
@@ -18,7 +18,7 @@ pub(crate) enum End {
     },
 }
 
-impl End {
+impl EndReason {
     pub(crate) fn killed(reason: &str) -> Self {
         Self::Crashed {
             kind: CrashKind::Killed,
@@ -28,7 +28,7 @@ impl End {
     }
 }
 
-/// Kills one run of an actor, even before the run has a mailbox.
+/// A handle that kills one run (execution) of an actor. It works even while the actor is starting and has no mailbox yet.
 #[derive(Default)]
 pub(crate) struct KillSwitch(Mutex<RunState>);
 
@@ -36,13 +36,13 @@ pub(crate) struct KillSwitch(Mutex<RunState>);
 pub(crate) struct RunState {
     pub(crate) mailbox: Option<Arc<Mailbox>>,
     /// Why the run ends. Only the first reason is kept.
-    pub(crate) end: Option<End>,
+    pub(crate) end: Option<EndReason>,
 }
 
 impl KillSwitch {
-    /// Kills the run. Returns whether `end` is the reason that will be reported, which it is if the run had no other reason
-    /// yet.
-    pub(crate) fn kill(&self, end: End) -> bool {
+    /// Kills the actor, with `end` as the reason. Returns `false` if the actor was already ending for another reason, which is then
+    /// reported instead.
+    pub(crate) fn kill(&self, end: EndReason) -> bool {
         let mut state = self.state();
         let is_first = state.end.is_none();
         state.end.get_or_insert(end);

@@ -51,11 +51,11 @@ pub(crate) enum Control {
 
 pub(crate) struct Mailbox {
     cell: ActorCell,
-    /// The sequence number before the first message.
+    /// The last sequence number of the actor's previous run. This mailbox numbers its messages from the next number on.
     first: u64,
     /// The sequence number of the last message sent.
     sent: AtomicU64,
-    /// `first` plus the number of messages handled.
+    /// The number of messages that the actor has handled, counted from `first` so that it can be compared with `sent`.
     handled: AtomicU64,
     /// The largest sequence number whose handling has begun.
     begun: AtomicU64,
@@ -65,17 +65,19 @@ pub(crate) struct Mailbox {
     busy: AtomicU64,
     /// Nanoseconds that the slowest message took to handle.
     longest: AtomicU64,
-    /// Whether `details.controls` may hold a suspension. This saves taking the lock for each message.
+    /// Whether a request to suspend the actor may be waiting in `details.controls`. The flag saves taking the lock for each
+    /// message.
     suspended: AtomicBool,
-    details: Mutex<Details>,
+    details: Mutex<LockedMailboxState>,
 }
 
 /// The parts of a mailbox that change rarely, and can therefore be behind a lock.
 #[derive(Default)]
-struct Details {
-    /// The subject of the message that is being handled.
+struct LockedMailboxState {
+    /// What the message that is being handled is about, such as an email or an account.
     subject: Option<Subject>,
-    /// One channel for each suspension that the actor has not noticed yet.
+    /// The pending requests to suspend the actor. Each is the channel on which the actor receives control requests while it is
+    /// suspended.
     controls: VecDeque<mpsc::UnboundedReceiver<Control>>,
 }
 
@@ -139,7 +141,7 @@ impl Mailbox {
         }
     }
 
-    pub(crate) fn control(&self, control: Control) -> bool {
+    pub(crate) fn send_control(&self, control: Control) -> bool {
         self.cell.send_message(Envelope::Control(control)).is_ok()
     }
 
@@ -164,10 +166,11 @@ impl Mailbox {
         details.controls.push_back(controls);
         self.suspended.store(true, Relaxed);
         drop(details);
-        self.control(Control::Suspend)
+        self.send_control(Control::Suspend)
     }
 
-    /// Takes the control channel of the oldest suspension that the actor has not noticed yet.
+    /// Takes the oldest pending request to suspend the actor. The result is the channel on which the suspended actor receives
+    /// control requests.
     pub(crate) fn take_suspension(&self) -> Option<mpsc::UnboundedReceiver<Control>> {
         if !self.suspended.load(Relaxed) {
             return None;
@@ -179,7 +182,7 @@ impl Mailbox {
     }
 
     /// Records that the actor begins to handle `message`.
-    pub(crate) fn begin(&self, message: &SentMessage) {
+    pub(crate) fn begin_message(&self, message: &SentMessage) {
         self.oldest.store(message.at.0, Relaxed);
         if message.sequence > self.begun.load(Relaxed) {
             self.begun.store(message.sequence, Relaxed);
@@ -190,7 +193,7 @@ impl Mailbox {
     }
 
     /// Records that the actor has handled a message. Only the actor writes these counters, so a load and a store are enough.
-    pub(crate) fn finish(&self, nanos: u64, had_subject: bool) {
+    pub(crate) fn finish_message(&self, nanos: u64, had_subject: bool) {
         let add =
             |counter: &AtomicU64, more| counter.store(counter.load(Relaxed).wrapping_add(more), Relaxed);
         add(&self.busy, nanos);
@@ -226,7 +229,7 @@ impl Mailbox {
         }
     }
 
-    fn details(&self) -> MutexGuard<'_, Details> {
+    fn details(&self) -> MutexGuard<'_, LockedMailboxState> {
         self.details.lock()
     }
 }

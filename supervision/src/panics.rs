@@ -18,26 +18,27 @@ use tokio::sync::{Notify, watch};
 
 use crate::crash::{CRASH_REPORTS, truncate_text};
 
-/// The class in the crash report of a panic that no actor owns.
+/// The actor class that a crash report shows for a panic outside any actor, such as in a plain thread.
 pub const UNOWNED_CLASS: &str = "unowned";
 
 /// The text of a panic from [`crate::Running::inject_panic`].
 pub const INJECTED_PANIC: &str = "an injected fault";
 
 /// Panics that have no crash report yet, the oldest first.
-static UNLISTED: Mutex<VecDeque<UnownedPanic>> = Mutex::new(VecDeque::new());
-/// Notified when a panic was added to `UNLISTED`.
-static ADDED: Notify = Notify::const_new();
+static UNREPORTED_PANICS: Mutex<VecDeque<UnownedPanic>> = Mutex::new(VecDeque::new());
+/// Notified when a panic was added to `UNREPORTED_PANICS`.
+static PANIC_ADDED: Notify = Notify::const_new();
 
 /// The description of the first panic in a thread or task that is marked [`Essential`].
-static FATAL: LazyLock<watch::Sender<Option<String>>> = LazyLock::new(|| watch::Sender::new(None));
+static FIRST_ESSENTIAL_PANIC: LazyLock<watch::Sender<Option<String>>> =
+    LazyLock::new(|| watch::Sender::new(None));
 
 thread_local! {
     /// Whether a panic on this thread would unwind into [`catch_panic`], whose caller then reports the panic.
     static IS_CAUGHT: Cell<bool> = const { Cell::new(false) };
 
     /// The text of this thread's latest panic, for [`Essential`].
-    static LATEST: RefCell<Option<String>> = const { RefCell::new(None) };
+    static LATEST_PANIC_TEXT: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 pub(crate) struct UnownedPanic {
@@ -66,7 +67,7 @@ fn note_panic(panic: &PanicHookInfo<'_>) {
     });
 
     // The thread may be ending, and may have dropped its thread-local variables already.
-    let _ = LATEST.try_with(|latest| latest.replace(Some(text.clone())));
+    let _ = LATEST_PANIC_TEXT.try_with(|latest| latest.replace(Some(text.clone())));
 
     if !IS_CAUGHT.get() {
         report_panic(thread::current().name().unwrap_or("unnamed thread"), text);
@@ -76,7 +77,7 @@ fn note_panic(panic: &PanicHookInfo<'_>) {
 /// Reports a panic that the caller has caught with [`crate::catching`] and that crashes no actor. The panic is logged, appears
 /// in the list of crashes, and raises an alert.
 pub fn report_panic(place: &str, text: String) {
-    let mut unlisted = UNLISTED.lock();
+    let mut unlisted = UNREPORTED_PANICS.lock();
     if unlisted.len() >= CRASH_REPORTS {
         unlisted.pop_front();
     }
@@ -86,14 +87,14 @@ pub fn report_panic(place: &str, text: String) {
     });
     drop(unlisted);
 
-    ADDED.notify_waiters();
+    PANIC_ADDED.notify_waiters();
 }
 
 /// Waits for the oldest panic that has no crash report yet.
 pub(crate) async fn next_unowned() -> UnownedPanic {
     loop {
-        let added = ADDED.notified();
-        if let Some(panic) = UNLISTED.lock().pop_front() {
+        let added = PANIC_ADDED.notified();
+        if let Some(panic) = UNREPORTED_PANICS.lock().pop_front() {
             return panic;
         }
         added.await;
@@ -107,7 +108,8 @@ pub(crate) async fn next_unowned() -> UnownedPanic {
 pub struct Essential(&'static str);
 
 impl Essential {
-    /// `name` is the subject of the message "… has panicked", for example `"the writer of the Raft log"`.
+    /// Creates the guard. `name` describes the thread or task in the error text "… has panicked", for example
+    /// `"the writer of the Raft log"`.
     pub const fn new(name: &'static str) -> Self {
         Self(name)
     }
@@ -119,11 +121,11 @@ impl Drop for Essential {
             return;
         }
 
-        let description = match LATEST.try_with(RefCell::take) {
+        let description = match LATEST_PANIC_TEXT.try_with(RefCell::take) {
             Ok(Some(text)) => format!("{} has panicked: {text}", self.0),
             _ => format!("{} has panicked", self.0),
         };
-        FATAL.send_modify(|first| {
+        FIRST_ESSENTIAL_PANIC.send_modify(|first| {
             first.get_or_insert(description);
         });
     }
@@ -132,7 +134,7 @@ impl Drop for Essential {
 /// Waits until an [`Essential`] thread or task has panicked, and returns a description of the panic. The process should then
 /// exit with an error.
 pub async fn essential_panic() -> String {
-    let mut fatal = FATAL.subscribe();
+    let mut fatal = FIRST_ESSENTIAL_PANIC.subscribe();
     loop {
         if let Some(description) = fatal.borrow_and_update().clone() {
             return description;
@@ -144,8 +146,8 @@ pub async fn essential_panic() -> String {
 
 const NO_MESSAGE: &str = "a panic without a message";
 
-/// A caught panic on its way to the code that waits for a result. If this value is dropped instead, the panic is reported as
-/// unowned.
+/// A caught panic that is passed to the code that awaits the panicking work. If this value is dropped before that code takes it,
+/// the panic is reported as a panic outside any actor.
 pub(crate) struct CaughtPanic(Option<String>);
 
 impl CaughtPanic {
@@ -163,7 +165,7 @@ impl CaughtPanic {
         let text = self.into_text();
 
         // `resume_unwind` does not call the panic hook, so the hook's work is done here.
-        LATEST.set(Some(text.clone()));
+        LATEST_PANIC_TEXT.set(Some(text.clone()));
         if !IS_CAUGHT.get() {
             report_panic(thread::current().name().unwrap_or("unnamed thread"), text.clone());
         }
@@ -179,7 +181,8 @@ impl Drop for CaughtPanic {
     }
 }
 
-/// Calls `function` and catches its panic. The panic hook does not report such a panic as unowned.
+/// Calls `function` and catches its panic. The panic hook makes no crash report for such a panic, because the caller is responsible
+/// for it.
 pub(crate) fn catch_panic<T>(function: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     let was_caught = IS_CAUGHT.replace(true);
     let result = panic::catch_unwind(AssertUnwindSafe(function));

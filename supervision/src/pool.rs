@@ -15,20 +15,20 @@ use tokio::task::AbortHandle;
 use self::actor::PoolActor;
 use crate::actor::Actor as _;
 use crate::context::Timer;
-use crate::end::End;
-use crate::restart::{Intensity, Restart, Restarts};
-use crate::run::{Run, Spawn};
-use crate::runner::spawner;
-use crate::slot::{Below, DynamicChildren, Phase, Slot};
+use crate::end::EndReason;
+use crate::restart::{Intensity, RecentRestarts, Restart};
+use crate::run::{Run, SpawnFn};
+use crate::runner::make_spawn_fn;
+use crate::slot::{DynamicChildren, Phase, Slot, SlotChildren};
 use crate::supervisor::Child;
 
 pub use self::actor::STOP_LIMIT;
 pub use self::branches::Branches;
 pub use self::dynamic::{Dynamic, Reservation};
 
-/// The smallest number of slots at which a sweep happens. A sweep removes the slots of idle on-demand children that no address
-/// points to, and runs whenever the number of slots has doubled.
-const MIN_SWEEP: usize = 1024;
+/// The minimum size of the table of children at which the table is cleaned up. The cleanup removes the on-demand children that are
+/// not running and that no address points to. It runs whenever the table has doubled in size.
+const MIN_SLOTS_FOR_SWEEP: usize = 1024;
 
 /// Why a dynamic child was not started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -66,7 +66,7 @@ pub(crate) struct Pool {
 struct PoolTable {
     status: PoolStatus,
     children: HashMap<Arc<str>, PoolChild>,
-    /// The number of children at which the next sweep of idle slots runs.
+    /// The number of children at which the table is next cleaned of unused on-demand children.
     sweep_at: usize,
 }
 
@@ -80,11 +80,11 @@ enum PoolStatus {
 
 struct PoolChild {
     slot: Arc<Slot>,
-    spawn: Spawn,
-    /// The child's place under the supervisor's limit; `None` if the child is neither running nor being restarted.
+    spawn: SpawnFn,
+    /// Counts the child towards the supervisor's limit on children; `None` if the child is neither running nor being restarted.
     counted: Option<CountedChild>,
     /// The child's recent restarts. Allocated at the first crash, to save memory.
-    restarts: Option<Box<Restarts>>,
+    restarts: Option<Box<RecentRestarts>>,
     /// The timer of the child's restart backoff, or of its deadline to stop.
     timer: Option<Timer>,
     companion: Option<AbortHandle>,
@@ -116,21 +116,21 @@ impl Pool {
             table: Mutex::new(PoolTable {
                 status: PoolStatus::Down,
                 children: HashMap::new(),
-                sweep_at: MIN_SWEEP,
+                sweep_at: MIN_SLOTS_FOR_SWEEP,
             }),
         })
     }
 
-    /// Makes the slot for the pool's supervisor actor.
+    /// Makes the place in the tree (the slot) for this dynamic supervisor's own actor.
     fn slot(self: &Arc<Self>, name: &str) -> Arc<Slot> {
-        let below = Below::Pool(Arc::<Self>::clone(self));
+        let below = SlotChildren::Pool(Arc::<Self>::clone(self));
         Slot::new(Arc::from(name), PoolActor::CLASS, below, Phase::Waiting)
     }
 
     /// Makes the child specification with which another supervisor runs this pool's supervisor.
-    fn child_in(self: &Arc<Self>, slot: &Arc<Slot>) -> Child {
+    fn make_child_spec(self: &Arc<Self>, slot: &Arc<Slot>) -> Child {
         let pool = Arc::clone(self);
-        let spawn = spawner::<PoolActor>(move |_, _| Arc::clone(&pool));
+        let spawn = make_spawn_fn::<PoolActor>(move |_, _| Arc::clone(&pool));
         Child::new(slot, Restart::Permanent, spawn)
     }
 
@@ -138,8 +138,8 @@ impl Pool {
         self.table.lock()
     }
 
-    /// Takes one place under the limit on children.
-    fn take_place(self: &Arc<Self>) -> Result<CountedChild, StartError> {
+    /// Counts one more child towards the limit on children, until the result is dropped.
+    fn reserve_capacity(self: &Arc<Self>) -> Result<CountedChild, StartError> {
         let limit = self.limit.load(Relaxed);
         let take = |taken| (taken < limit).then_some(taken + 1);
         match self.taken.try_update(Relaxed, Relaxed, take) {
@@ -172,7 +172,7 @@ impl DynamicChildren for Pool {
                 // While the supervisor is being restarted, the caller may wait for it.
                 Err(error) => return error == StartError::Down,
             };
-            let Some(child) = table.current(slot) else {
+            let Some(child) = table.child_in_slot(slot) else {
                 return false;
             };
 
@@ -182,7 +182,7 @@ impl DynamicChildren for Pool {
                 return true;
             }
 
-            let Ok(counted) = self.take_place() else {
+            let Ok(counted) = self.reserve_capacity() else {
                 return false;
             };
             child.counted = Some(counted);
@@ -198,12 +198,12 @@ impl DynamicChildren for Pool {
     fn expel(&self, slot: &Arc<Slot>) {
         if let Some(companion) = self
             .table()
-            .current(slot)
+            .child_in_slot(slot)
             .and_then(|child| child.companion.as_ref())
         {
             companion.abort();
         }
-        slot.kill(End::Stopped);
+        slot.kill(EndReason::Stopped);
     }
 
     fn close(&self) {
@@ -241,25 +241,26 @@ impl PoolTable {
     }
 
     /// The child that occupies `slot`; `None` if it was removed, or a newer child has taken over its key.
-    fn current(&mut self, slot: &Arc<Slot>) -> Option<&mut PoolChild> {
+    fn child_in_slot(&mut self, slot: &Arc<Slot>) -> Option<&mut PoolChild> {
         let child = self.children.get_mut(&slot.name)?;
         Arc::ptr_eq(&child.slot, slot).then_some(child)
     }
 
-    /// Removes idle slots that no address points to. The amortised cost is constant for each added slot.
-    fn sweep(&mut self) {
+    /// Removes the on-demand children that are not running and that no address points to. The amortised cost is constant for each
+    /// added child.
+    fn remove_unused_slots(&mut self) {
         if self.children.len() < self.sweep_at {
             return;
         }
         let is_used = |slot: &Arc<Slot>| slot.phase() != Phase::Idle || Arc::strong_count(slot) > 1;
         self.children.retain(|_, child| is_used(&child.slot));
-        self.sweep_at = self.children.len().saturating_mul(2).max(MIN_SWEEP);
+        self.sweep_at = self.children.len().saturating_mul(2).max(MIN_SLOTS_FOR_SWEEP);
     }
 
-    /// Handles a child that has ended and is not restarted. The child is removed, unless it is an on-demand child or its
-    /// companion task is still running.
-    fn retire(&mut self, slot: &Arc<Slot>, on_demand: bool) {
-        let Some(child) = self.current(slot) else {
+    /// Handles a child that has ended and is not restarted. The child is removed, unless it is an on-demand child or its companion
+    /// task (a task that outlives the child's restarts) is still running.
+    fn retire_child(&mut self, slot: &Arc<Slot>, on_demand: bool) {
+        let Some(child) = self.child_in_slot(slot) else {
             return;
         };
         if child.companion.is_some() {
@@ -275,7 +276,7 @@ impl PoolTable {
 }
 
 impl PoolChild {
-    fn new(slot: &Arc<Slot>, spawn: &Spawn) -> Self {
+    fn new(slot: &Arc<Slot>, spawn: &SpawnFn) -> Self {
         Self {
             slot: Arc::clone(slot),
             spawn: Arc::clone(spawn),

@@ -22,7 +22,7 @@ pub enum Restart {
 
 impl Restart {
     /// Whether this policy restarts a child that has ended. `crashed` is false if the child stopped by itself.
-    pub(crate) fn applies(self, crashed: bool) -> bool {
+    pub(crate) fn should_restart(self, crashed: bool) -> bool {
         match self {
             Self::Permanent => true,
             Self::Transient => crashed,
@@ -56,9 +56,9 @@ impl Default for Intensity {
 
 /// The times of the restarts within the current sliding window.
 #[derive(Debug, Default)]
-pub(crate) struct Restarts(VecDeque<Instant>);
+pub(crate) struct RecentRestarts(VecDeque<Instant>);
 
-impl Restarts {
+impl RecentRestarts {
     /// Counts a restart and returns its number within the period, from 1. Returns `None` if the restart would exceed the limit.
     pub(crate) fn count(&mut self, intensity: Intensity, now: Instant) -> Option<u32> {
         self.0
@@ -104,7 +104,7 @@ mod tests {
 
     use tokio::time::Instant;
 
-    use super::{Intensity, Restarts, backoff};
+    use super::{Intensity, RecentRestarts, backoff};
 
     #[test]
     fn counts_restarts_of_the_period() {
@@ -122,7 +122,7 @@ mod tests {
         let start = Instant::now();
         for (allowed, failures) in table {
             let intensity = Intensity::new(allowed, Duration::from_millis(1000));
-            let mut restarts = Restarts::default();
+            let mut restarts = RecentRestarts::default();
             for (at, expected) in failures {
                 let count = restarts.count(intensity, start + Duration::from_millis(*at));
                 assert_eq!(

@@ -9,14 +9,14 @@ use ractor::ActorCell;
 use tokio::time::Instant;
 
 use crate::crash::{CrashKind, CrashReport, Subject};
-use crate::end::{End, KillSwitch};
+use crate::end::{EndReason, KillSwitch};
 use crate::mailbox::{Mailbox, NanoInstant, SentMessage};
 use crate::slot::{Phase, Slot};
-use crate::task::Owner;
+use crate::task::TaskOwner;
 use crate::tree::Tree;
 
 /// A function that makes the arguments of an actor and spawns the actor.
-pub(crate) type Spawn = Arc<dyn Fn(Arc<Run>) + Send + Sync>;
+pub(crate) type SpawnFn = Arc<dyn Fn(Arc<Run>) + Send + Sync>;
 
 /// The messages that supervisors handle.
 pub(crate) enum Event {
@@ -30,9 +30,9 @@ pub(crate) enum Event {
     Overdue(Arc<Slot>),
     /// The deadline of a shutdown has passed.
     AllOverdue,
-    /// The companion task of a child has ended.
+    /// A child's companion task (the task that outlives the child's restarts, such as the owner of its socket) has ended.
     CompanionEnded(Arc<Slot>),
-    /// The child's condition (see `Child::only_while`) must be evaluated again.
+    /// The condition under which a child runs (see `Child::only_while`) may have changed, and must be evaluated again.
     Outdated(Arc<Slot>),
     /// An administrator has asked for the restart of a child.
     Restart(Arc<Slot>),
@@ -46,7 +46,7 @@ pub(crate) struct Run {
     closed: AtomicBool,
     kill_switch: Arc<KillSwitch>,
     /// The owner of the actor's tasks. It is made on first use, because sessions, the most numerous actors, have no tasks.
-    task_owner: OnceLock<Arc<Owner>>,
+    task_owner: OnceLock<Arc<TaskOwner>>,
     /// The supervisor's run. This field must be dropped last, because dropping it may end the supervisor.
     parent: Option<Arc<Run>>,
 }
@@ -58,7 +58,7 @@ impl Run {
     }
 
     /// Starts a child actor of this run, without waiting for the child's `pre_start`.
-    pub(crate) fn start_child(self: &Arc<Self>, slot: &Arc<Slot>, spawn: &Spawn) {
+    pub(crate) fn start_child(self: &Arc<Self>, slot: &Arc<Slot>, spawn: &SpawnFn) {
         Self::start(
             slot,
             |run| spawn(run),
@@ -67,10 +67,11 @@ impl Run {
         );
     }
 
-    /// Counts a restart of the child in `slot`, both for the slot and in the totals of its class.
+    /// Counts a restart of the child in `slot`, both in the child's own counter and in the totals for its class of actors.
     pub(crate) fn count_restart(&self, slot: &Slot) {
         slot.state().restarts += 1;
-        self.tree.totals(slot.class, |totals| totals.restarted += 1);
+        self.tree
+            .update_class_totals(slot.class, |totals| totals.restarted += 1);
     }
 
     fn start(slot: &Arc<Slot>, spawn: impl FnOnce(Arc<Self>), tree: Arc<Tree>, parent: Option<Arc<Self>>) {
@@ -84,19 +85,21 @@ impl Run {
             parent,
         });
 
-        // Whoever closes the parent or the slot also kills the run in the slot. The run is registered before the check below,
-        // so either the kill finds this run, or the check sees that the parent or the slot is closed.
-        slot.begin(&run.kill_switch);
+        // Avoid a race with a concurrent shutdown, which first forbids new starts and then kills the registered run. This run is
+        // registered before the check below, so either the shutdown's kill finds this run, or the check sees that starts are
+        // forbidden.
+        slot.begin_run(&run.kill_switch);
         let is_closed = run
             .parent
             .as_ref()
             .is_some_and(|parent| parent.closed.load(Ordering::SeqCst));
         if is_closed || slot.phase() == Phase::Closed {
-            run.end(End::Stopped);
+            run.end(EndReason::Stopped);
             return;
         }
 
-        run.tree.totals(slot.class, |totals| totals.started += 1);
+        run.tree
+            .update_class_totals(slot.class, |totals| totals.started += 1);
         // The caller may be on another tokio runtime, because any call can start an on-demand child.
         let tree = Arc::clone(&run.tree);
         let _entered = tree.runtime.enter();
@@ -104,8 +107,8 @@ impl Run {
     }
 
     /// Makes the mailbox of this run. From now on the actor can be killed, and an earlier kill takes effect.
-    pub(crate) fn attach(&self, cell: ActorCell) -> Arc<Mailbox> {
-        let mailbox = Arc::new(Mailbox::new(cell, self.slot.sequence()));
+    pub(crate) fn attach_mailbox(&self, cell: ActorCell) -> Arc<Mailbox> {
+        let mailbox = Arc::new(Mailbox::new(cell, self.slot.last_sequence_number()));
         let mut state = self.kill_switch.state();
         state.mailbox = Some(Arc::clone(&mailbox));
         if state.end.is_some() {
@@ -115,18 +118,18 @@ impl Run {
     }
 
     /// Records why the run ends, unless a reason has been recorded already.
-    pub(crate) fn end(&self, end: End) {
+    pub(crate) fn end(&self, end: EndReason) {
         self.kill_switch.state().end.get_or_insert(end);
     }
 
     /// Called when the actor's state is dropped. Ends the actor's tasks, and adds its counters to the totals of its class.
-    pub(crate) fn vacate(&self) {
+    pub(crate) fn release_actor(&self) {
         if let Some(owner) = self.task_owner.get() {
             owner.end();
         }
-        if let Some(mailbox) = self.slot.vacate() {
+        if let Some(mailbox) = self.slot.release_actor() {
             let counters = mailbox.read(NanoInstant::NEVER);
-            self.tree.totals(self.slot.class, |totals| {
+            self.tree.update_class_totals(self.slot.class, |totals| {
                 totals.handled += counters.handled;
                 totals.busy += counters.busy;
             });
@@ -140,15 +143,15 @@ impl Run {
 
     /// Tells the supervisor that the actor has started. A static supervisor counts as started once all its children have
     /// started.
-    pub(crate) fn started(&self) {
+    pub(crate) fn announce_started(&self) {
         match &self.parent {
-            Some(parent) => parent.tell(Event::Started(Arc::clone(&self.slot))),
-            None => self.tree.started(),
+            Some(parent) => parent.send_event(Event::Started(Arc::clone(&self.slot))),
+            None => self.tree.announce_started(),
         }
     }
 
-    /// Sends an event to this run of a supervisor.
-    pub(crate) fn tell(&self, event: Event) {
+    /// Sends an event to the supervisor actor that this run executes. A restarted supervisor does not get the event.
+    pub(crate) fn send_event(&self, event: Event) {
         let mailbox = self.kill_switch.state().mailbox.clone();
         if let Some(mailbox) = mailbox {
             let _ = mailbox.send(SentMessage::new(event, NanoInstant::now(), None));
@@ -156,7 +159,7 @@ impl Run {
     }
 
     /// Logs and records a crash of this run, and returns the report.
-    pub(crate) fn crashed(
+    pub(crate) fn record_crash(
         &self,
         kind: CrashKind,
         text: String,
@@ -166,12 +169,13 @@ impl Run {
             .report_crash(&self.slot, kind, text, subject, self.began.elapsed())
     }
 
-    /// The owner of the tasks that the actor starts in this run.
-    pub(crate) fn task_owner(&self) -> Arc<Owner> {
+    /// The handle that ties the actor's background tasks to this run: the tasks end with the run, and their failure crashes the
+    /// actor.
+    pub(crate) fn task_owner(&self) -> Arc<TaskOwner> {
         let owner = self.task_owner.get_or_init(|| {
             let kill_switch = Arc::downgrade(&self.kill_switch);
-            let owner = Owner::new(&self.slot, &self.tree, kill_switch, self.began);
-            self.slot.state().task_owner = Some(Arc::<Owner>::downgrade(&owner));
+            let owner = TaskOwner::new(&self.slot, &self.tree, kill_switch, self.began);
+            self.slot.state().task_owner = Some(Arc::<TaskOwner>::downgrade(&owner));
             owner
         });
         Arc::clone(owner)
@@ -180,15 +184,15 @@ impl Run {
 
 impl Drop for Run {
     fn drop(&mut self) {
-        self.slot.vacate();
+        self.slot.release_actor();
         let end = self.kill_switch.state().end.take();
-        let crash = match end.unwrap_or_else(|| End::killed("killed")) {
-            End::Stopped => None,
-            End::Crashed { kind, text, subject } => Some(self.crashed(kind, text, subject)),
+        let crash = match end.unwrap_or_else(|| EndReason::killed("killed")) {
+            EndReason::Stopped => None,
+            EndReason::Crashed { kind, text, subject } => Some(self.record_crash(kind, text, subject)),
         };
 
         match &self.parent {
-            Some(parent) => parent.tell(Event::Ended(Arc::clone(&self.slot), crash)),
+            Some(parent) => parent.send_event(Event::Ended(Arc::clone(&self.slot), crash)),
             None => {
                 self.slot.close();
                 self.tree.ended(crash);

@@ -16,19 +16,19 @@ use tokio::time::{Instant, timeout};
 use crate::actor::{Actor, Drained};
 use crate::context::Context;
 use crate::crash::{CrashKind, Subject};
-use crate::end::End;
+use crate::end::EndReason;
 use crate::error::ActorError;
 use crate::inspection::Inspection;
 use crate::mailbox::{AnyMessage, Control, Envelope, Mailbox, NanoInstant, SentMessage};
 use crate::panics::{catch, catching, injected_panic};
-use crate::run::{Run, Spawn};
+use crate::run::{Run, SpawnFn};
 use crate::settings::Settings;
-use crate::slot::{Below, Phase};
+use crate::slot::{Phase, SlotChildren};
 
 /// Returns a function that starts actors of class `A`. `make_args` gets the current settings and the name of the slot.
-pub(crate) fn spawner<A: Actor>(
+pub(crate) fn make_spawn_fn<A: Actor>(
     make_args: impl Fn(&Settings, &str) -> A::Args + Send + Sync + 'static,
-) -> Spawn {
+) -> SpawnFn {
     Arc::new(move |run| spawn::<A>(run, &make_args))
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn spawn<A: Actor>(run: Arc<Run>, make_args: impl FnOnce(&Settings, &
         Err(panic) => return run.end(start_failed(panic)),
     };
 
-    let start: Start = Box::new(|run, mailbox| {
+    let start: PreStartFn = Box::new(|run, mailbox| {
         Box::pin(async move {
             let ctx = Context::new(run, mailbox);
             let state = A::pre_start(&ctx, args).await?;
@@ -62,8 +62,8 @@ fn spawn_runner(startup: Startup) {
     }
 }
 
-fn start_failed(text: String) -> End {
-    End::Crashed {
+fn start_failed(text: String) -> EndReason {
+    EndReason::Crashed {
         kind: CrashKind::Start,
         text,
         subject: None,
@@ -71,41 +71,42 @@ fn start_failed(text: String) -> End {
 }
 
 /// New settings are passed to this many children at a time. Between two batches, other tasks get to run.
-const CONFIGURED_AT_ONCE: usize = 256;
+const CONFIGURE_BATCH_SIZE: usize = 256;
 
 /// The boxed future of one call to a function of an [`Actor`]. Boxing means that an idle actor needs no memory for the future.
-type Callback<'a, T = ()> = Pin<Box<dyn Future<Output = Result<T, ActorError>> + Send + 'a>>;
+type CallbackFuture<'a, T = ()> = Pin<Box<dyn Future<Output = Result<T, ActorError>> + Send + 'a>>;
 
-/// Calls [`Actor::pre_start`].
-type Start = Box<dyn FnOnce(Arc<Run>, Arc<Mailbox>) -> Callback<'static, Box<dyn AnyActor>> + Send>;
+/// A type-erased function that calls [`Actor::pre_start`], and returns the started actor.
+type PreStartFn =
+    Box<dyn FnOnce(Arc<Run>, Arc<Mailbox>) -> CallbackFuture<'static, Box<dyn AnyActor>> + Send>;
 
 /// The functions of [`Actor`] as a trait object, for a started actor of any class.
 trait AnyActor: Send {
-    fn handle(&mut self, msg: AnyMessage) -> Callback<'_>;
-    fn configure<'a>(&'a mut self, settings: &'a Settings) -> Callback<'a>;
-    fn drain(&mut self, deadline: Instant) -> Callback<'_, Drained>;
+    fn handle(&mut self, msg: AnyMessage) -> CallbackFuture<'_>;
+    fn configure<'a>(&'a mut self, settings: &'a Settings) -> CallbackFuture<'a>;
+    fn drain(&mut self, deadline: Instant) -> CallbackFuture<'_, Drained>;
     fn inspect(&self) -> Inspection;
 }
 
 struct ActorInstance<A: Actor> {
     state: A::State,
-    /// This field must be dropped last, because dropping the context marks the slot as empty.
+    /// This field must be dropped last, because dropping the context tells senders that the actor is no longer running.
     ctx: Context<A::Msg>,
 }
 
 impl<A: Actor> AnyActor for ActorInstance<A> {
-    fn handle(&mut self, msg: AnyMessage) -> Callback<'_> {
+    fn handle(&mut self, msg: AnyMessage) -> CallbackFuture<'_> {
         match msg.downcast() {
             Ok(msg) => Box::pin(A::handle(&self.ctx, *msg, &mut self.state)),
             Err(_) => Box::pin(ready(Err(ActorError::because("a message of the wrong type")))),
         }
     }
 
-    fn configure<'a>(&'a mut self, settings: &'a Settings) -> Callback<'a> {
+    fn configure<'a>(&'a mut self, settings: &'a Settings) -> CallbackFuture<'a> {
         Box::pin(A::configure(&self.ctx, settings, &mut self.state))
     }
 
-    fn drain(&mut self, deadline: Instant) -> Callback<'_, Drained> {
+    fn drain(&mut self, deadline: Instant) -> CallbackFuture<'_, Drained> {
         Box::pin(A::drain(&self.ctx, deadline, &mut self.state))
     }
 
@@ -119,7 +120,7 @@ type RactorResult<T = ()> = Result<T, ActorProcessingErr>;
 struct Runner;
 
 struct Startup {
-    start: Start,
+    start: PreStartFn,
     limit: Duration,
     settings: Settings,
     run: Arc<Run>,
@@ -143,7 +144,7 @@ impl ractor::Actor for Runner {
 
     async fn pre_start(&self, actor: ActorRef<Envelope>, startup: Startup) -> RactorResult<RunningActor> {
         let run = startup.run;
-        let mailbox = run.attach(actor.get_cell());
+        let mailbox = run.attach_mailbox(actor.get_cell());
         let mut start = (startup.start)(Arc::clone(&run), Arc::clone(&mailbox));
 
         let error = match timeout(startup.limit, catching(start.as_mut())).await {
@@ -166,9 +167,9 @@ impl ractor::Actor for Runner {
 
     async fn post_start(&self, _: ActorRef<Envelope>, actor: &mut RunningActor) -> RactorResult {
         let run = &actor.run;
-        run.slot.publish(&actor.mailbox);
-        if !matches!(run.slot.below, Below::Group(_)) {
-            run.started();
+        run.slot.publish_mailbox(&actor.mailbox);
+        if !matches!(run.slot.below, SlotChildren::Static(_)) {
+            run.announce_started();
         }
         // The settings may have changed during `pre_start`, when the actor could not be notified yet.
         actor.configure(None).await
@@ -195,14 +196,15 @@ impl ractor::Actor for Runner {
     }
 
     async fn post_stop(&self, _: ActorRef<Envelope>, actor: &mut RunningActor) -> RactorResult {
-        actor.run.end(End::Stopped);
+        actor.run.end(EndReason::Stopped);
         Ok(())
     }
 }
 
 impl RunningActor {
     async fn receive(&mut self, envelope: Envelope) -> RactorResult {
-        // A suspended actor stays in this loop, and handles only controls, until it is resumed.
+        // A suspended actor stays in this loop, and handles only the framework's control requests (such as inspection), until it is
+        // resumed.
         while let Some(mut controls) = self.mailbox.take_suspension() {
             while let Some(control) = controls.recv().await {
                 Box::pin(self.handle_control(control)).await?;
@@ -212,7 +214,7 @@ impl RunningActor {
         }
         match envelope {
             Envelope::Message(message) => self.handle_message(message).await,
-            // Boxed, so that the rare control does not enlarge the future of every message.
+            // The future is boxed, so that the rare control requests do not enlarge the future of every message.
             Envelope::Control(control) => Box::pin(self.handle_control(control)).await,
         }
     }
@@ -226,11 +228,11 @@ impl RunningActor {
             NanoInstant::now()
         };
 
-        mailbox.begin(&message);
+        mailbox.begin_message(&message);
         let SentMessage { msg, subject, .. } = message;
         let outcome = catching(self.instance.handle(msg).as_mut()).await;
         self.last_finished = NanoInstant::now();
-        mailbox.finish(self.last_finished.nanos_since(begun), subject.is_some());
+        mailbox.finish_message(self.last_finished.nanos_since(begun), subject.is_some());
         self.crash_on_failure(outcome, subject)
     }
 
@@ -264,10 +266,10 @@ impl RunningActor {
         }
 
         let Some(done) = done else { return Ok(()) };
-        for slots in self.run.slot.children().chunks(CONFIGURED_AT_ONCE) {
+        for slots in self.run.slot.children().chunks(CONFIGURE_BATCH_SIZE) {
             // A child that is starting reads the new settings itself, and a child that is ending does not need them.
             for slot in slots.iter().filter(|slot| slot.phase() == Phase::Up) {
-                slot.control(Control::Configure(done.clone()));
+                slot.send_control(Control::Configure(done.clone()));
             }
             tokio::task::yield_now().await;
         }
@@ -286,7 +288,7 @@ impl RunningActor {
             Err(panic) => (CrashKind::Panic, panic),
         };
 
-        self.run.end(End::Crashed {
+        self.run.end(EndReason::Crashed {
             kind,
             text: text.clone(),
             subject,

@@ -10,15 +10,15 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::crash::{CrashKind, CrashReport, Subject, truncate_text};
-use crate::end::End;
+use crate::end::EndReason;
 use crate::inspection::Inspection;
 use crate::mailbox::{Control, MailboxCounters, NanoInstant, SentMessage};
 use crate::panics::{UNOWNED_CLASS, next_unowned};
 use crate::run::Event;
 use crate::settings::Settings;
-use crate::slot::{Below, DynamicChildren, Phase, Slot};
+use crate::slot::{DynamicChildren, Phase, Slot, SlotChildren};
 use crate::supervisor::{Child, DRAIN_GRACE, Supervisor};
-use crate::tree::{ClassSummary, Collapsed, Progress, Tree};
+use crate::tree::{ClassSummary, Collapsed, Tree, TreePhase};
 
 /// How long [`Running::inspect`] waits for an answer. The time includes waiting behind the messages in the actor's mailbox.
 pub const INSPECT_LIMIT: Duration = Duration::from_secs(2);
@@ -54,7 +54,7 @@ pub enum PanicIn {
     Actor,
     /// Panic in one of the actor's [`crate::Tasks`]: at once in a running task, or else in the next task that the actor starts.
     Task,
-    /// Panic in the companion task of a dynamic child.
+    /// Panic in a dynamic child's companion task, which outlives the child's restarts (see [`crate::Reservation::start_with`]).
     Companion,
 }
 
@@ -85,7 +85,7 @@ pub struct Row {
     pub mean: Duration,
     /// The longest time to handle a message.
     pub longest: Duration,
-    /// The subject of the message that is being handled.
+    /// What the message that is being handled is about, such as an email or an account.
     pub subject: Option<Subject>,
 }
 
@@ -104,8 +104,8 @@ pub async fn start(root: Supervisor, settings: Settings) -> Result<Running, Coll
     };
 
     let mut progress = running.tree.progress.subscribe();
-    let is_start_over = |progress: &Progress| !matches!(progress, Progress::Starting);
-    if let Ok(Progress::Ended(Err(collapsed))) = progress.wait_for(is_start_over).await.as_deref() {
+    let is_start_over = |progress: &TreePhase| !matches!(progress, TreePhase::Starting);
+    if let Ok(TreePhase::Ended(Err(collapsed))) = progress.wait_for(is_start_over).await.as_deref() {
         return Err(collapsed.clone());
     }
     Ok(running)
@@ -134,7 +134,7 @@ impl Running {
             return;
         };
         let parent_path = slot.parent().map_or_else(String::new, |parent| parent.path());
-        let _ = walk(&slot, &parent_path, depth, &mut |slot, parent_path| {
+        let _ = walk_slots(&slot, &parent_path, depth, &mut |slot, parent_path| {
             see(make_row(slot, parent_path))
         });
     }
@@ -153,11 +153,12 @@ impl Running {
 
     /// The counters of all actors, summed up for each class and sorted by the name of the class.
     pub fn classes(&self) -> Vec<ClassSummary> {
-        // Read the totals of ended runs first. An actor that ends during the walk is then missed, but never counted twice.
+        // Read the totals of the actors that have ended before visiting the running actors. An actor that ends in between is then
+        // missed, but never counted twice.
         let mut classes = self.tree.classes();
         let now = NanoInstant::now();
 
-        let _ = walk(&self.root, "", usize::MAX, &mut |slot, _| {
+        let _ = walk_slots(&self.root, "", usize::MAX, &mut |slot, _| {
             let mailbox = slot.mailbox();
             let counters = mailbox.as_deref().map(|mailbox| mailbox.read(now));
             let counters = counters.unwrap_or_default();
@@ -185,7 +186,7 @@ impl Running {
     pub fn configure(&self, settings: Settings) -> impl Future<Output = ()> + Send + use<> {
         self.tree.set_settings(settings);
         let (done, mut all_done) = mpsc::channel(1);
-        self.root.control(Control::Configure(done));
+        self.root.send_control(Control::Configure(done));
         async move {
             all_done.recv().await;
         }
@@ -199,7 +200,7 @@ impl Running {
     /// Asks the actor at `path` to describe its state.
     pub async fn inspect(&self, path: &str) -> Result<Inspection, ControlError> {
         let (reply, answer) = oneshot::channel();
-        self.find(path)?.control(Control::Inspect(reply));
+        self.find(path)?.send_control(Control::Inspect(reply));
         match timeout(INSPECT_LIMIT, answer).await {
             Ok(answer) => answer.map_err(|_| ControlError::NotRunning),
             Err(_elapsed) => Err(ControlError::NoAnswer),
@@ -208,7 +209,7 @@ impl Running {
 
     /// Kills an actor and all its descendants at once. The kill counts as a crash.
     pub fn kill(&self, path: &str) -> Result<(), ControlError> {
-        self.find(path)?.kill(End::killed("killed"));
+        self.find(path)?.kill(EndReason::killed("killed"));
         Ok(())
     }
 
@@ -221,7 +222,7 @@ impl Running {
         let slot = self.find(path)?;
         let owner = match place {
             PanicIn::Actor => {
-                if !slot.control(Control::Panic) {
+                if !slot.send_control(Control::Panic) {
                     return Err(ControlError::NotRunning);
                 }
                 return Ok(());
@@ -270,7 +271,7 @@ impl Running {
     /// Fails if the path is unknown, if the actor is not running, or if it is a supervisor.
     pub fn suspend(&self, path: &str) -> Result<(), ControlError> {
         let slot = self.find(path)?;
-        if !matches!(slot.below, Below::Nothing) {
+        if !matches!(slot.below, SlotChildren::Nothing) {
             return Err(ControlError::Supervisor);
         }
         if !slot.suspend() {
@@ -285,7 +286,7 @@ impl Running {
         Ok(())
     }
 
-    /// Restarts an actor, without counting a crash. Also starts a parked child.
+    /// Restarts an actor, without counting a crash. Also starts a child that is parked (given up after too many crashes).
     ///
     /// # Errors
     /// Returns [`ControlError::NotFound`] for an unknown path or the root, and [`ControlError::NotRunning`] if the actor's
@@ -310,7 +311,8 @@ impl Running {
         Ok(())
     }
 
-    /// Ends a dynamic child and its companion task at once, without counting a crash.
+    /// Ends a child of a dynamic supervisor at once, together with its companion task (such as the task that owns its socket),
+    /// without counting a crash.
     ///
     /// # Errors
     /// Returns [`ControlError::NotFound`] unless `path` names a dynamic child.
@@ -326,7 +328,7 @@ impl Running {
         let slot = self.find(path)?;
         let parent = slot.parent().ok_or(ControlError::NotFound)?;
         match &parent.below {
-            Below::Pool(pool) => Ok(act(&**pool, &slot)),
+            SlotChildren::Pool(pool) => Ok(act(&**pool, &slot)),
             _ => Err(ControlError::NotFound),
         }
     }
@@ -338,7 +340,7 @@ impl Running {
     /// Returns [`Collapsed`] if the tree has crashed, or if an actor cannot be killed because it never awaits.
     pub async fn drain(&self, deadline: Instant) -> Result<(), Collapsed> {
         if !self.root.drain(deadline) {
-            self.root.kill(End::killed("killed"));
+            self.root.kill(EndReason::killed("killed"));
         }
         let graces = DRAIN_GRACE.saturating_mul(self.root.shutdown_steps().saturating_add(2));
         let last = deadline.max(Instant::now()) + graces;
@@ -354,9 +356,9 @@ impl Running {
     /// Returns [`Collapsed`] if the tree ended without a shutdown. The process should then exit with an error.
     pub async fn ended(&self) -> Result<(), Collapsed> {
         let mut progress = self.tree.progress.subscribe();
-        let has_ended = |progress: &Progress| matches!(progress, Progress::Ended(_));
+        let has_ended = |progress: &TreePhase| matches!(progress, TreePhase::Ended(_));
         match progress.wait_for(has_ended).await.as_deref() {
-            Ok(Progress::Ended(end)) => end.clone(),
+            Ok(TreePhase::Ended(end)) => end.clone(),
             _ => Ok(()),
         }
     }
@@ -367,12 +369,13 @@ impl Running {
         reports.iter().map(|report| CrashReport::clone(report)).collect()
     }
 
-    /// How often actors have crashed on `subject`. Counts are kept for at most [`crate::CRASH_SUBJECTS`] subjects.
+    /// How often actors have crashed while handling a message about `subject`, such as one email. Counts are kept for at most
+    /// [`crate::CRASH_SUBJECTS`] subjects.
     pub fn crashes(&self, subject: Subject) -> u32 {
         self.tree.crashes.of(subject)
     }
 
-    /// Resets the number of crashes on a subject.
+    /// Resets to zero the count of crashes that `subject`, such as one email, has caused.
     pub fn forgive(&self, subject: Subject) {
         self.tree.crashes.forget(subject);
     }
@@ -396,19 +399,22 @@ fn find(root: &Arc<Slot>, path: &str) -> Option<Arc<Slot>> {
     while !rest.is_empty() {
         let (name, below) = rest.split_once('/').unwrap_or((rest, ""));
         (slot, rest) = match &slot.below {
-            Below::Nothing => return None,
-            Below::Pool(pool) => match pool.child(rest) {
+            SlotChildren::Nothing => return None,
+            SlotChildren::Pool(pool) => match pool.child(rest) {
                 Some(child) => (child, ""),
                 None => (pool.child(name)?, below),
             },
-            Below::Group(children) => (children().into_iter().find(|child| *child.name == *name)?, below),
+            SlotChildren::Static(children) => {
+                (children().into_iter().find(|child| *child.name == *name)?, below)
+            }
         };
     }
     Some(slot)
 }
 
-/// Calls `see` for a slot and its descendants, each with the path of its parent. The actors of an idle branch are skipped.
-fn walk(
+/// Calls `see` for a slot and its descendants, each with the path of its parent. The actors of an on-demand subtree that is not
+/// running are skipped.
+fn walk_slots(
     slot: &Slot,
     parent_path: &str,
     depth: usize,
@@ -419,12 +425,12 @@ fn walk(
     let Some(depth) = depth.checked_sub(1).filter(|_| !is_idle) else {
         return ControlFlow::Continue(());
     };
-    let path = join(parent_path, &slot.name);
+    let path = join_path(parent_path, &slot.name);
     let mut children = slot.children().into_iter();
-    children.try_for_each(|child| walk(&child, &path, depth, see))
+    children.try_for_each(|child| walk_slots(&child, &path, depth, see))
 }
 
-fn join(parent_path: &str, name: &str) -> String {
+fn join_path(parent_path: &str, name: &str) -> String {
     let mut path = String::with_capacity(parent_path.len() + 1 + name.len());
     path.push_str(parent_path.trim_end_matches('/'));
     path.push('/');
@@ -445,7 +451,7 @@ fn make_row(slot: &Slot, parent_path: &str) -> Row {
     } = reading.unwrap_or_default();
     let state = slot.state();
     Row {
-        path: join(parent_path, &slot.name),
+        path: join_path(parent_path, &slot.name),
         class: slot.class,
         phase: slot.phase(),
         suspended: state.is_suspended(),

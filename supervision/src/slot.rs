@@ -10,11 +10,11 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
 use crate::crash::CrashReport;
-use crate::end::{End, KillSwitch};
+use crate::end::{EndReason, KillSwitch};
 use crate::mailbox::{Control, Mailbox, SentMessage};
 
 /// The initial capacity in bytes for an actor's path: enough for the path of a connection.
-const USUAL_PATH: usize = 64;
+const PATH_CAPACITY_BYTES: usize = 64;
 
 /// Where the actor at one place in the tree is in its life cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,10 +60,10 @@ impl Phase {
 }
 
 /// The children of a slot: none for a plain actor, or those of a static or dynamic supervisor.
-pub(crate) enum Below {
+pub(crate) enum SlotChildren {
     Nothing,
     /// The children of a static supervisor, in the order of their start.
-    Group(Box<dyn Fn() -> Vec<Arc<Slot>> + Send + Sync>),
+    Static(Box<dyn Fn() -> Vec<Arc<Slot>> + Send + Sync>),
     Pool(Arc<dyn DynamicChildren>),
 }
 
@@ -76,17 +76,18 @@ pub(crate) trait DynamicChildren: Send + Sync {
     /// Starts an idle child, now or when its previous run has ended. Returns false if the child cannot be started.
     fn start_idle(self: Arc<Self>, slot: &Arc<Slot>) -> bool;
 
-    /// Ends a child and its companion task at once.
+    /// Ends a child at once, together with its companion task (such as the task that owns its socket).
     fn expel(&self, slot: &Arc<Slot>);
 
-    /// Closes the slots of all children, and refuses to start children from now on.
+    /// Marks all children as ended for good, and refuses to start children from now on.
     fn close(&self);
 
     /// How many consecutive steps the shutdown of one child takes. All children of a dynamic supervisor are alike in this.
     fn shutdown_steps(&self) -> u32;
 }
 
-/// The controls that administrators and tests have over the tasks of an actor or of its companion.
+/// Lets administrators and tests list a set of background tasks, and inject a panic into one of them. The set is either an actor's
+/// own tasks, or its companion task (which outlives the actor's restarts, for example to own a socket) with the tasks nested in it.
 pub(crate) trait TaskControl: Send + Sync {
     /// Makes one task panic: a running task at once, or else the next task that is started.
     fn inject_panic(&self);
@@ -98,7 +99,7 @@ pub(crate) trait TaskControl: Send + Sync {
 pub(crate) struct Slot {
     pub(crate) name: Arc<str>,
     pub(crate) class: &'static str,
-    pub(crate) below: Below,
+    pub(crate) below: SlotChildren,
     /// The slot of the actor's supervisor; not set for the root.
     parent: OnceLock<Weak<Slot>>,
     phase: AtomicU8,
@@ -113,15 +114,17 @@ pub(crate) struct Slot {
 #[derive(Default)]
 pub(crate) struct SlotState {
     run: Weak<KillSwitch>,
-    /// The owner of the actor's tasks. Set when the current run makes its first set of tasks.
+    /// Gives access to the actor's background tasks, for listing them and for fault injection. Set when the running actor makes its
+    /// first `Tasks`.
     pub(crate) task_owner: Option<Weak<dyn TaskControl>>,
     pub(crate) companion_owner: Option<Weak<dyn TaskControl>>,
     pub(crate) started: Option<SystemTime>,
     pub(crate) restarts: u32,
     pub(crate) crash: Option<Arc<CrashReport>>,
-    /// The channel that carries controls to a suspended actor. Dropping it resumes the actor.
+    /// The channel that carries control requests (such as inspection) to a suspended actor. Dropping it resumes the actor.
     controls: Option<mpsc::UnboundedSender<Control>>,
-    /// The [`Mailbox::sequences`] with which the previous run ended.
+    /// The sequence numbers of the last message sent to, and the last message begun by, the actor's previous run. See
+    /// [`Mailbox::sequences`].
     sequences: (u64, u64),
 }
 
@@ -140,7 +143,7 @@ impl SlotState {
 }
 
 impl Slot {
-    pub(crate) fn new(name: Arc<str>, class: &'static str, below: Below, phase: Phase) -> Arc<Self> {
+    pub(crate) fn new(name: Arc<str>, class: &'static str, below: SlotChildren, phase: Phase) -> Arc<Self> {
         Arc::new(Self {
             name,
             class,
@@ -163,17 +166,18 @@ impl Slot {
     }
 
     pub(crate) fn path(&self) -> String {
-        let mut path = self
-            .parent()
-            .map_or_else(|| String::with_capacity(USUAL_PATH), |parent| parent.path());
+        let mut path = self.parent().map_or_else(
+            || String::with_capacity(PATH_CAPACITY_BYTES),
+            |parent| parent.path(),
+        );
         if !path.ends_with('/') {
             path.push('/');
         }
         path + &self.name
     }
 
-    /// Starts the actor if it is an idle on-demand child or lies in an idle branch. Returns false if waiting for the actor is
-    /// futile, for example because it is parked.
+    /// Starts the actor if it is started on demand and is not running, or if it belongs to such a subtree. Returns false if waiting
+    /// for the actor is futile, for example because it has crashed too often and is no longer restarted.
     pub(crate) fn start_on_demand(self: &Arc<Self>) -> bool {
         let parent = self.parent();
         if !parent.as_ref().is_none_or(Self::start_on_demand) {
@@ -181,7 +185,7 @@ impl Slot {
         }
         match (self.phase(), parent.as_ref().map(|parent| &parent.below)) {
             (Phase::Parked | Phase::Closed, _) => false,
-            (Phase::Idle | Phase::Passivating | Phase::Waiting, Some(Below::Pool(pool))) => {
+            (Phase::Idle | Phase::Passivating | Phase::Waiting, Some(SlotChildren::Pool(pool))) => {
                 Arc::clone(pool).start_idle(self)
             }
             (Phase::Idle, _) => false,
@@ -218,7 +222,7 @@ impl Slot {
     }
 
     /// Atomically changes the phase from `from` to `to`. Returns false, and changes nothing, if the phase was not `from`.
-    pub(crate) fn shift(&self, from: Phase, to: Phase) -> bool {
+    pub(crate) fn compare_and_set_phase(&self, from: Phase, to: Phase) -> bool {
         self.phase
             .compare_exchange(from as u8, to as u8, Ordering::AcqRel, Ordering::Acquire)
             .is_ok()
@@ -235,7 +239,7 @@ impl Slot {
     /// Whether an actor may have begun to handle a message whose reply was dropped.
     pub(crate) fn may_have_begun(&self, sequence: u64) -> bool {
         let (last, begun) = self.state().sequences;
-        // The message was sent to a run that has ended.
+        // The message was sent to an earlier run of the actor, which has ended since.
         if sequence <= last {
             return sequence <= begun;
         }
@@ -246,8 +250,8 @@ impl Slot {
     }
 
     /// Sends a control request. Returns false if the actor is not running.
-    pub(crate) fn control(&self, control: Control) -> bool {
-        // `publish` takes the same lock. So an actor that is starting either gets this control, or reads the new settings
+    pub(crate) fn send_control(&self, control: Control) -> bool {
+        // `publish_mailbox` takes the same lock. So an actor that is starting either gets this request, or reads the new settings
         // afterwards.
         let state = self.state();
         match &state.controls {
@@ -255,15 +259,15 @@ impl Slot {
             None => self
                 .mailbox()
                 .as_deref()
-                .is_some_and(|mailbox| mailbox.control(control)),
+                .is_some_and(|mailbox| mailbox.send_control(control)),
         }
     }
 
     /// Starts the graceful shutdown of the actor. A suspended actor is resumed.
     pub(crate) fn drain(&self, deadline: Instant) -> bool {
-        self.shift(Phase::Up, Phase::Draining);
+        self.compare_and_set_phase(Phase::Up, Phase::Draining);
         self.resume();
-        self.control(Control::Drain(deadline))
+        self.send_control(Control::Drain(deadline))
     }
 
     /// Ends the actor after its current message. Returns whether the actor may be in the middle of a message.
@@ -271,7 +275,7 @@ impl Slot {
         self.resume();
         let mailbox = self.mailbox();
         let Some(mailbox) = mailbox.as_deref() else {
-            self.kill(End::Stopped);
+            self.kill(EndReason::Stopped);
             return false;
         };
         mailbox.stop_now();
@@ -299,32 +303,32 @@ impl Slot {
     }
 
     /// Records that a new run begins in this slot, and keeps the run's kill switch.
-    pub(crate) fn begin(&self, run: &Arc<KillSwitch>) {
+    pub(crate) fn begin_run(&self, run: &Arc<KillSwitch>) {
         let mut state = self.state();
         state.run = Arc::downgrade(run);
         state.task_owner = None;
         state.started = Some(SystemTime::now());
         let phase = self.phase();
         if phase != Phase::Closed {
-            self.shift(phase, Phase::Starting);
+            self.compare_and_set_phase(phase, Phase::Starting);
         }
     }
 
-    /// The sequence number before the first message of the next mailbox.
-    pub(crate) fn sequence(&self) -> u64 {
+    /// The last message sequence number of the actor's previous run. The mailbox of the next run continues after this number.
+    pub(crate) fn last_sequence_number(&self) -> u64 {
         self.state().sequences.0
     }
 
     /// Makes the mailbox of a started actor available to senders.
-    pub(crate) fn publish(&self, mailbox: &Arc<Mailbox>) {
+    pub(crate) fn publish_mailbox(&self, mailbox: &Arc<Mailbox>) {
         let _state = self.state();
         self.mailbox.store(Some(Arc::clone(mailbox)));
-        self.shift(Phase::Starting, Phase::Up);
+        self.compare_and_set_phase(Phase::Starting, Phase::Up);
         self.changed.notify_waiters();
     }
 
     /// Empties the slot after the actor's state was dropped. Returns the actor's mailbox, if the actor had finished starting.
-    pub(crate) fn vacate(&self) -> Option<Arc<Mailbox>> {
+    pub(crate) fn release_actor(&self) -> Option<Arc<Mailbox>> {
         let mut state = self.state();
         let mailbox = self.mailbox.swap(None);
         if let Some(mailbox) = &mailbox {
@@ -333,13 +337,13 @@ impl Slot {
         state.controls = None;
         let phase = self.phase();
         if phase.is_running() {
-            self.shift(phase, Phase::Waiting);
+            self.compare_and_set_phase(phase, Phase::Waiting);
         }
         mailbox
     }
 
     /// Kills the actor, if it is running.
-    pub(crate) fn kill(&self, end: End) {
+    pub(crate) fn kill(&self, end: EndReason) {
         let run = self.state().run.upgrade();
         if let Some(run) = run {
             run.kill(end);
@@ -348,9 +352,9 @@ impl Slot {
 
     pub(crate) fn children(&self) -> Vec<Arc<Self>> {
         match &self.below {
-            Below::Nothing => Vec::new(),
-            Below::Pool(pool) => pool.children(),
-            Below::Group(children) => children(),
+            SlotChildren::Nothing => Vec::new(),
+            SlotChildren::Pool(pool) => pool.children(),
+            SlotChildren::Static(children) => children(),
         }
     }
 
@@ -358,7 +362,7 @@ impl Slot {
     pub(crate) fn close(&self) {
         self.set_phase(Phase::Closed);
         match &self.below {
-            Below::Pool(pool) => pool.close(),
+            SlotChildren::Pool(pool) => pool.close(),
             _ => self.children().iter().for_each(|slot| slot.close()),
         }
     }
@@ -366,9 +370,9 @@ impl Slot {
     /// The number of consecutive steps in the shutdown of this actor and its descendants. Each step may need a grace period.
     pub(crate) fn shutdown_steps(&self) -> u32 {
         match &self.below {
-            Below::Nothing => 1,
-            Below::Pool(pool) => pool.shutdown_steps().saturating_add(1),
-            Below::Group(_) => {
+            SlotChildren::Nothing => 1,
+            SlotChildren::Pool(pool) => pool.shutdown_steps().saturating_add(1),
+            SlotChildren::Static(_) => {
                 let children = self.children();
                 let steps = children.iter().map(|slot| slot.shutdown_steps());
                 steps.fold(1, u32::saturating_add)

@@ -12,7 +12,7 @@ use crate::error::ActorError;
 use crate::run::Run;
 use crate::runner::spawn;
 use crate::settings::Settings;
-use crate::slot::{Below, Phase, Slot};
+use crate::slot::{Phase, Slot, SlotChildren};
 use crate::tree::Tree;
 
 /// Receives the messages sent to an address from [`Address::detached`].
@@ -39,7 +39,7 @@ impl<M: Send + 'static> Address<M> {
         Self::new(Slot::new(
             Arc::from("closed"),
             "closed",
-            Below::Nothing,
+            SlotChildren::Nothing,
             Phase::Closed,
         ))
     }
@@ -47,7 +47,12 @@ impl<M: Send + 'static> Address<M> {
 
 /// Starts an actor without a supervisor. Needs a tokio runtime.
 pub fn alone<A: Actor>(settings: Settings, args: A::Args) -> Address<A::Msg> {
-    let slot = Slot::new(Arc::from("alone"), A::CLASS, Below::Nothing, Phase::Waiting);
+    let slot = Slot::new(
+        Arc::from("alone"),
+        A::CLASS,
+        SlotChildren::Nothing,
+        Phase::Waiting,
+    );
     let tree = Tree::new(settings);
     Run::start_root(&slot, |run| spawn::<A>(run, |_, _| args), &tree);
     Address::new(slot)

@@ -15,7 +15,7 @@ pub enum Strategy {
 
 /// The state of a child of a static supervisor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(crate) enum ChildStage {
     /// The child will start as soon as its siblings have started or ended, as the strategy requires.
     Due,
     /// The child will start after its backoff delay.
@@ -32,7 +32,7 @@ pub(crate) enum Stage {
 
 impl Strategy {
     /// The positions of the children that are restarted together with the child at `index`, including that child.
-    pub(crate) fn affected(self, index: usize, children: usize) -> Range<usize> {
+    pub(crate) fn restarted_together(self, index: usize, children: usize) -> Range<usize> {
         match self {
             Self::OneForOne => index..index.saturating_add(1).min(children),
             Self::OneForAll => 0..children,
@@ -42,15 +42,15 @@ impl Strategy {
 
     /// Whether the child at `index` may be started now. During the `first` start of the supervisor, children always start one
     /// after the other, because later children depend on earlier ones.
-    pub(crate) fn may_start(self, first: bool, index: usize, stages: &[Stage]) -> bool {
-        if stages.get(index) != Some(&Stage::Due) {
+    pub(crate) fn may_start(self, first: bool, index: usize, stages: &[ChildStage]) -> bool {
+        if stages.get(index) != Some(&ChildStage::Due) {
             return false;
         }
         if self == Self::OneForOne && !first {
             return true;
         }
         let (before, from) = stages.split_at(index.min(stages.len()));
-        let is_past = |stage: &Stage| matches!(stage, Stage::Up | Stage::Done);
-        before.iter().all(is_past) && !from.contains(&Stage::Restarting)
+        let is_past = |stage: &ChildStage| matches!(stage, ChildStage::Up | ChildStage::Done);
+        before.iter().all(is_past) && !from.contains(&ChildStage::Restarting)
     }
 }

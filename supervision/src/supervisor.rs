@@ -12,18 +12,19 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use self::actor::GroupActor;
+use self::actor::StaticSupervisorActor;
 use crate::actor::Actor;
 use crate::address::Address;
 use crate::restart::{Intensity, Restart};
-use crate::run::{Run, Spawn};
-use crate::runner::spawner;
+use crate::run::{Run, SpawnFn};
+use crate::runner::make_spawn_fn;
 use crate::settings::Settings;
-use crate::slot::{Below, Phase, Slot};
+use crate::slot::{Phase, Slot, SlotChildren};
 use crate::strategy::Strategy;
 use crate::tree::Tree;
 
-/// The time that a child gets for its shutdown if its turn comes only after the deadline, because other children took too long.
+/// The extra time that a child gets for its shutdown if the deadline has already passed when the child is asked to stop, because
+/// other children took too long.
 pub const DRAIN_GRACE: Duration = Duration::from_millis(500);
 
 /// The default time for the shutdown of a child that was removed from the settings.
@@ -33,8 +34,9 @@ pub const REMOVAL_DEADLINE: Duration = Duration::from_secs(10);
 pub struct Child {
     pub(crate) slot: Arc<Slot>,
     restart: Restart,
-    pub(crate) spawn: Spawn,
-    /// The kind that the settings give this child; a change of kind replaces the child. `None` for a fixed child.
+    pub(crate) spawn: SpawnFn,
+    /// For a child that is derived from the settings: a text that describes its variant. When a reload changes this text, the child
+    /// is replaced. `None` for a fixed child.
     kind: Option<String>,
     condition: Option<Condition>,
 }
@@ -51,8 +53,8 @@ pub fn child<A: Actor>(
     restart: Restart,
     make_args: impl Fn(&Settings) -> A::Args + Send + Sync + 'static,
 ) -> (Child, Address<A::Msg>) {
-    let slot = Slot::new(Arc::from(name), A::CLASS, Below::Nothing, Phase::Waiting);
-    let spawn = spawner::<A>(move |settings, _| make_args(settings));
+    let slot = Slot::new(Arc::from(name), A::CLASS, SlotChildren::Nothing, Phase::Waiting);
+    let spawn = make_spawn_fn::<A>(move |settings, _| make_args(settings));
     (Child::new(&slot, restart, spawn), Address::new(slot))
 }
 
@@ -69,7 +71,7 @@ impl<M> From<(Self, Address<M>)> for Child {
 }
 
 impl Child {
-    pub(crate) fn new(slot: &Arc<Slot>, restart: Restart, spawn: Spawn) -> Self {
+    pub(crate) fn new(slot: &Arc<Slot>, restart: Restart, spawn: SpawnFn) -> Self {
         Self {
             slot: Arc::clone(slot),
             restart,
@@ -108,18 +110,18 @@ pub struct Supervisor {
     configured: Option<ConfiguredChildren>,
 }
 
-type Wanted = Box<dyn Fn(&Settings) -> Vec<(String, String)> + Send + Sync>;
-type Make = Box<dyn Fn(&Settings, &str) -> Child + Send + Sync>;
+type WantedChildrenFn = Box<dyn Fn(&Settings) -> Vec<(String, String)> + Send + Sync>;
+type MakeChildFn = Box<dyn Fn(&Settings, &str) -> Child + Send + Sync>;
 
 /// The functions that derive a supervisor's children from the settings.
 struct ConfiguredChildren {
-    wanted: Wanted,
-    make: Make,
+    wanted: WantedChildrenFn,
+    make: MakeChildFn,
     deadline: Box<dyn Fn(&Settings) -> Duration + Send + Sync>,
 }
 
 /// The definition of a static supervisor, which its actor gets as arguments at every start.
-pub(crate) struct Group {
+pub(crate) struct StaticSupervisor {
     strategy: Strategy,
     intensity: Intensity,
     /// The children in the order of their start. Only the supervisor's actor changes this list.
@@ -198,7 +200,7 @@ impl Supervisor {
 
 impl From<Supervisor> for Child {
     fn from(supervisor: Supervisor) -> Self {
-        let group = Arc::new(Group {
+        let group = Arc::new(StaticSupervisor {
             strategy: supervisor.strategy,
             intensity: supervisor.intensity,
             children: Mutex::new(supervisor.children),
@@ -206,24 +208,29 @@ impl From<Supervisor> for Child {
         });
 
         let listed = Arc::clone(&group);
-        let below = Below::Group(Box::new(move || {
+        let below = SlotChildren::Static(Box::new(move || {
             listed
                 .children()
                 .iter()
                 .map(|child| Arc::clone(&child.slot))
                 .collect()
         }));
-        let slot = Slot::new(supervisor.name.into(), GroupActor::CLASS, below, Phase::Waiting);
+        let slot = Slot::new(
+            supervisor.name.into(),
+            StaticSupervisorActor::CLASS,
+            below,
+            Phase::Waiting,
+        );
         for child in group.children() {
             child.slot.set_parent(&slot);
         }
 
-        let spawn = spawner::<GroupActor>(move |_, _| Arc::clone(&group));
+        let spawn = make_spawn_fn::<StaticSupervisorActor>(move |_, _| Arc::clone(&group));
         Self::new(&slot, Restart::Permanent, spawn)
     }
 }
 
-impl Group {
+impl StaticSupervisor {
     pub(crate) fn children(&self) -> Vec<Arc<Child>> {
         self.children.lock().clone()
     }

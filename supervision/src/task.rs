@@ -12,7 +12,7 @@ use futures_util::FutureExt as _;
 use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 
-pub(crate) use self::owner::Owner;
+pub(crate) use self::owner::TaskOwner;
 use crate::error::ActorError;
 use crate::panics::{CaughtPanic, catch_panic, catching_panic};
 
@@ -23,7 +23,7 @@ pub fn boxed<T>(task: impl Future<Output = T> + Send + 'static) -> Pin<Box<dyn F
 }
 
 /// The future of a task. If it returns an error, the task's actor crashes.
-type Work<T> = Pin<Box<dyn Future<Output = Result<T, ActorError>> + Send>>;
+type TaskFuture<T> = Pin<Box<dyn Future<Output = Result<T, ActorError>> + Send>>;
 
 /// How a task of [`Tasks`] has ended.
 enum Outcome<T> {
@@ -41,7 +41,7 @@ enum Outcome<T> {
 #[must_use = "dropping the set ends its tasks"]
 pub struct Tasks<T = ()> {
     set: JoinSet<Outcome<T>>,
-    owner: Option<Arc<Owner>>,
+    owner: Option<Arc<TaskOwner>>,
     /// The runtime on which tasks are spawned; `None` means the runtime of the caller.
     runtime: Option<Handle>,
 }
@@ -51,7 +51,7 @@ impl<T> UnwindSafe for Tasks<T> {}
 impl<T> RefUnwindSafe for Tasks<T> {}
 
 impl<T: Send + 'static> Tasks<T> {
-    pub(crate) fn of(owner: Option<Arc<Owner>>) -> Self {
+    pub(crate) fn of(owner: Option<Arc<TaskOwner>>) -> Self {
         Self {
             set: JoinSet::new(),
             owner,
@@ -65,7 +65,7 @@ impl<T: Send + 'static> Tasks<T> {
     /// Anywhere else, such as in [`crate::Actor::handle`], a task's panic or failure continues as a panic in the code that
     /// joins the task. If the task is never joined, the panic is reported like a panic that no actor owns.
     pub fn nested() -> Self {
-        Self::of(Owner::current())
+        Self::of(TaskOwner::current())
     }
 
     /// Makes this set spawn its tasks on `runtime` instead of the caller's runtime.
@@ -126,7 +126,7 @@ impl<T: Send + 'static> Tasks<T> {
         self.set.shutdown().await;
     }
 
-    fn start(&mut self, name: &'static str, work: Work<T>) -> AbortHandle {
+    fn start(&mut self, name: &'static str, work: TaskFuture<T>) -> AbortHandle {
         let task = supervise(self.owner.clone(), name, work);
         match &self.runtime {
             Some(runtime) => self.set.spawn_on(task, runtime),
@@ -146,7 +146,8 @@ impl Tasks {
         self.spawn_for_result(name, task)
     }
 
-    /// Starts a task whose error crashes the actor. Otherwise the same as [`Self::spawn`].
+    /// Starts a task that returns a `Result`. An error crashes the actor. As with [`Self::spawn`], the name appears in crash
+    /// reports, and the task need not be joined.
     pub fn spawn_fallible(
         &mut self,
         name: &'static str,
@@ -193,8 +194,8 @@ impl Tasks {
     }
 }
 
-/// The result of [`Tasks::hold`]. It exists for actors whose released public API has a `JoinSet` as their state. New actors
-/// keep [`Tasks`] in their state instead.
+/// A value that keeps tasks running until it is dropped, from [`Tasks::hold`]. This type exists for actors whose released public
+/// API has a `JoinSet` as their state. New actors keep [`Tasks`] in their state instead.
 pub type HeldTasks = JoinSet<()>;
 
 impl<T> fmt::Debug for Tasks<T> {
@@ -249,7 +250,11 @@ where
     }
 }
 
-async fn supervise<T>(owner: Option<Arc<Owner>>, name: &'static str, mut work: Work<T>) -> Outcome<T> {
+async fn supervise<T>(
+    owner: Option<Arc<TaskOwner>>,
+    name: &'static str,
+    mut work: TaskFuture<T>,
+) -> Outcome<T> {
     if let Some(owner) = owner {
         return match owner.run(name, work.as_mut()).await {
             Some(result) => Outcome::Returned(result),

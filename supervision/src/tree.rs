@@ -9,11 +9,11 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use crate::crash::{CrashKind, CrashReport, Crashes, Subject, truncate_text};
+use crate::crash::{CrashKind, CrashReport, SharedCrashHistory, Subject, truncate_text};
 use crate::settings::Settings;
 use crate::slot::Slot;
 
-/// The error that the supervision tree has ended without being shut down, with the reason.
+/// The error for a supervision tree that has ended without being shut down. The text gives the reason.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Collapsed(pub String);
@@ -51,7 +51,7 @@ pub struct ClassSummary {
 
 /// Where a whole tree is in its life cycle.
 #[derive(Clone, Debug)]
-pub(crate) enum Progress {
+pub(crate) enum TreePhase {
     /// Not all children have started.
     Starting,
     Started,
@@ -62,8 +62,8 @@ pub(crate) enum Progress {
 pub(crate) struct Tree {
     pub(crate) runtime: Handle,
     settings: ArcSwap<Settings>,
-    pub(crate) crashes: Crashes,
-    pub(crate) progress: watch::Sender<Progress>,
+    pub(crate) crashes: SharedCrashHistory,
+    pub(crate) progress: watch::Sender<TreePhase>,
     /// The totals of each class so far. They exclude the messages of running actors, which are counted in their mailboxes.
     classes: Mutex<BTreeMap<&'static str, ClassSummary>>,
 }
@@ -73,8 +73,8 @@ impl Tree {
         Arc::new(Self {
             runtime: Handle::current(),
             settings: ArcSwap::from_pointee(settings),
-            crashes: Crashes::default(),
-            progress: watch::Sender::new(Progress::Starting),
+            crashes: SharedCrashHistory::default(),
+            progress: watch::Sender::new(TreePhase::Starting),
             classes: Mutex::default(),
         })
     }
@@ -87,13 +87,13 @@ impl Tree {
         self.settings.store(Arc::new(settings));
     }
 
-    /// Changes the totals of a class.
-    pub(crate) fn totals(&self, class: &'static str, change: impl FnOnce(&mut ClassSummary)) {
+    /// Applies `change` to the summed-up counters (starts, crashes, messages) of one class of actors.
+    pub(crate) fn update_class_totals(&self, class: &'static str, change: impl FnOnce(&mut ClassSummary)) {
         let mut classes = self.classes.lock();
         change(classes.entry(class).or_default());
     }
 
-    /// Reports a crash at a place in the tree.
+    /// Builds, logs and stores the crash report for the actor in `slot`.
     pub(crate) fn report_crash(
         &self,
         slot: &Slot,
@@ -128,7 +128,7 @@ impl Tree {
             "crashed: {}",
             report.text,
         );
-        self.totals(report.class, |totals| totals.crashed += 1);
+        self.update_class_totals(report.class, |totals| totals.crashed += 1);
         self.crashes.add(Arc::clone(report));
     }
 
@@ -136,11 +136,11 @@ impl Tree {
         self.classes.lock().clone()
     }
 
-    pub(crate) fn started(&self) {
+    pub(crate) fn announce_started(&self) {
         self.progress.send_if_modified(|progress| {
-            let is_first = matches!(progress, Progress::Starting);
+            let is_first = matches!(progress, TreePhase::Starting);
             if is_first {
-                *progress = Progress::Started;
+                *progress = TreePhase::Started;
             }
             is_first
         });
@@ -148,6 +148,6 @@ impl Tree {
 
     pub(crate) fn ended(&self, crash: Option<Arc<CrashReport>>) {
         let end = crash.map_or(Ok(()), |report| Err(Collapsed(report.to_string())));
-        self.progress.send_replace(Progress::Ended(end));
+        self.progress.send_replace(TreePhase::Ended(end));
     }
 }

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::{Pool, PoolChild, PoolStatus};
 use crate::actor::{Actor, Drained};
 use crate::context::{Context, Timer};
-use crate::end::End;
+use crate::end::EndReason;
 use crate::error::ActorError;
 use crate::inspection::Inspection;
 use crate::restart::{Restart, log_restart};
@@ -17,7 +17,8 @@ use crate::run::{Event, Run};
 use crate::slot::{DynamicChildren as _, Phase, Slot};
 use crate::supervisor::DRAIN_GRACE;
 
-/// How long an actor may take to finish its current message after its companion task has ended. Then the actor is killed.
+/// How long an actor may take to finish its current message after its companion task (such as the task that owns its socket) has
+/// ended. Then the actor is killed.
 pub const STOP_LIMIT: Duration = Duration::from_secs(10);
 
 /// The actor of a dynamic supervisor. When this actor ends, its children are killed and their companion tasks aborted. Only
@@ -61,9 +62,9 @@ impl Actor for PoolActor {
             Event::Retry(slot) => state.restart(&slot),
             Event::Restart(slot) => state.restart_now(&slot),
             Event::CompanionEnded(slot) => state.handle_companion_end(ctx, &slot),
-            Event::Overdue(slot) => {
-                slot.kill(End::killed("killed: still busy after its companion has ended"))
-            }
+            Event::Overdue(slot) => slot.kill(EndReason::killed(
+                "killed: still busy after its companion has ended",
+            )),
             Event::AllOverdue => state.kill_all(),
             Event::Started(_) | Event::Outdated(_) => {}
         }
@@ -87,7 +88,7 @@ impl Actor for PoolActor {
         table.children.retain(|_, child| {
             child.timer = None;
             if child.is_running && !child.slot.drain(deadline) {
-                child.slot.kill(End::Stopped);
+                child.slot.kill(EndReason::Stopped);
             }
             let stays = child.is_running || child.companion.is_some();
             if !stays {
@@ -101,7 +102,8 @@ impl Actor for PoolActor {
         }
         drop(table);
 
-        // The actors of a branch shut down one after the other, so each further step gets a grace period.
+        // If the children are supervisors, their actors shut down one after the other. Extend the deadline by a grace period for
+        // each of those steps after the first.
         let grace = DRAIN_GRACE.saturating_mul(state.pool.shutdown_steps() - 1);
         let left = deadline.saturating_duration_since(Instant::now()) + grace;
         state.deadline = Some(ctx.after(left, Event::AllOverdue));
@@ -120,12 +122,12 @@ impl Actor for PoolActor {
 }
 
 impl PoolState {
-    /// Decides whether a child that has ended is restarted, parked or removed.
+    /// Decides whether a child that has ended is restarted, parked (given up after too many crashes) or removed.
     fn handle_child_end(&self, ctx: &Context<Event>, slot: &Arc<Slot>, crashed: bool) {
         let on_demand = self.pool.on_demand;
         let mut table = self.pool.table();
         let is_open = matches!(table.status, PoolStatus::Open(_));
-        let Some(child) = table.current(slot) else {
+        let Some(child) = table.child_in_slot(slot) else {
             return;
         };
 
@@ -133,9 +135,10 @@ impl PoolState {
         child.timer = None;
         let is_needed = std::mem::take(&mut child.is_needed);
 
-        // No restart happens during a shutdown, or in a closed slot. A slot is closed when its companion task has ended.
+        // Do not restart the child during a shutdown, or if the child is closed for good, as it is after its companion task (such
+        // as the task that owns its socket) has ended.
         if !is_open || slot.phase() == Phase::Closed {
-            return table.retire(slot, false);
+            return table.retire_child(slot, false);
         }
 
         if std::mem::take(&mut child.is_restarting) {
@@ -144,9 +147,9 @@ impl PoolState {
         }
 
         // Crashes of on-demand children count towards the restart limit, although only the next call restarts such a child.
-        let counts_as_restart = self.pool.restart.applies(crashed) || (on_demand && crashed);
+        let counts_as_restart = self.pool.restart.should_restart(crashed) || (on_demand && crashed);
         if !counts_as_restart {
-            table.retire(slot, on_demand);
+            table.retire_child(slot, on_demand);
             drop(table);
             if on_demand && is_needed {
                 Arc::clone(&self.pool).start_idle(slot);
@@ -163,7 +166,7 @@ impl PoolState {
                     child.counted = None;
                 }
             }
-            Some(_) if self.pool.restart == Restart::Temporary => table.retire(slot, true),
+            Some(_) if self.pool.restart == Restart::Temporary => table.retire_child(slot, true),
             Some(count) => {
                 let wait = log_restart(count, slot);
                 if wait.is_zero() {
@@ -180,7 +183,10 @@ impl PoolState {
         let spawn = {
             let mut table = self.pool.table();
             let is_open = matches!(table.status, PoolStatus::Open(_));
-            let Some(child) = table.current(slot).filter(|child| is_open && !child.is_running) else {
+            let Some(child) = table
+                .child_in_slot(slot)
+                .filter(|child| is_open && !child.is_running)
+            else {
                 return;
             };
             child.is_running = true;
@@ -192,24 +198,25 @@ impl PoolState {
         self.run.start_child(slot, &spawn);
     }
 
-    /// Restarts a child at an administrator's request: without backoff, and even if the child is parked.
+    /// Restarts a child at an administrator's request: without backoff, and even if the child is parked (given up after too many
+    /// crashes).
     fn restart_now(&self, slot: &Arc<Slot>) {
         let mut table = self.pool.table();
-        let Some(child) = table.current(slot) else {
+        let Some(child) = table.child_in_slot(slot) else {
             return;
         };
 
         if child.is_running {
             child.is_restarting = true;
             drop(table);
-            return slot.kill(End::Stopped);
+            return slot.kill(EndReason::Stopped);
         }
 
         if !matches!(slot.phase(), Phase::Parked | Phase::Waiting) {
             return;
         }
         if child.counted.is_none() {
-            child.counted = self.pool.take_place().ok();
+            child.counted = self.pool.reserve_capacity().ok();
         }
         if child.counted.is_none() {
             return tracing::warn!(path = slot.path(), "not restarted: too many children");
@@ -220,18 +227,18 @@ impl PoolState {
         self.restart(slot);
     }
 
-    /// Stops and removes a child whose companion task has ended.
+    /// Stops and removes a child whose companion task (such as the task that owns its socket) has ended.
     fn handle_companion_end(&self, ctx: &Context<Event>, slot: &Arc<Slot>) {
         let mut table = self.pool.table();
-        let Some(child) = table.current(slot) else {
+        let Some(child) = table.child_in_slot(slot) else {
             return;
         };
         child.companion = None;
         if !child.is_running {
-            return table.retire(slot, false);
+            return table.retire_child(slot, false);
         }
 
-        // Closing the slot keeps the child from being restarted, even if it crashes while it stops.
+        // The phase `Closed` keeps the child from being restarted, even if it crashes while it stops.
         slot.set_phase(Phase::Closed);
         if slot.stop_now() {
             child.timer = Some(ctx.after(STOP_LIMIT, Event::Overdue(Arc::clone(slot))));
@@ -254,7 +261,7 @@ impl Drop for PoolState {
     fn drop(&mut self) {
         self.run.close();
         let mut table = self.pool.table();
-        // If the supervisor has crashed, it will be restarted, and the slots of on-demand children must stay valid.
+        // If the supervisor has crashed, it will be restarted, and the addresses of on-demand children must stay valid.
         let will_restart = matches!(table.status, PoolStatus::Open(_));
         table.status = if will_restart {
             PoolStatus::Down
@@ -277,7 +284,7 @@ impl Drop for PoolState {
             if let Some(companion) = &child.companion {
                 companion.abort();
             }
-            child.slot.kill(End::Stopped);
+            child.slot.kill(EndReason::Stopped);
         }
     }
 }

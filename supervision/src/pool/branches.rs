@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::{Pool, PoolChild};
-use crate::end::End;
+use crate::end::EndReason;
 use crate::restart::{Intensity, Restart};
 use crate::slot::{Phase, Slot};
 use crate::supervisor::{Child, Supervisor};
@@ -32,7 +32,7 @@ impl Branches {
         }
     }
 
-    /// Adds a branch, which stays idle until it is called. The branch's name must not be in use.
+    /// Adds a subtree, which is not started until one of its actors is called. The branch's name must not be in use.
     pub fn add(&self, branch: Supervisor) {
         let Child { slot, spawn, .. } = branch.into();
         slot.set_parent(&self.slot);
@@ -54,17 +54,17 @@ impl Branches {
         }
         drop(table);
 
-        // A branch in a closed slot is not restarted, and is removed once it has ended.
+        // In the phase `Closed` the subtree is not restarted, and is removed once it has ended.
         slot.set_phase(Phase::Closed);
         if !slot.drain(deadline) {
-            slot.kill(End::Stopped);
+            slot.kill(EndReason::Stopped);
         }
     }
 }
 
 impl From<&Branches> for Child {
     fn from(branches: &Branches) -> Self {
-        branches.pool.child_in(&branches.slot)
+        branches.pool.make_child_spec(&branches.slot)
     }
 }
 

@@ -14,19 +14,19 @@ use super::{CountedChild, Pool, PoolChild, PoolStatus, StartError};
 use crate::actor::Actor;
 use crate::address::Address;
 use crate::restart::{Intensity, Restart};
-use crate::run::{Event, Run, Spawn};
-use crate::runner::spawner;
+use crate::run::{Event, Run, SpawnFn};
+use crate::runner::make_spawn_fn;
 use crate::settings::Settings;
-use crate::slot::{Below, Phase, Slot};
+use crate::slot::{Phase, Slot, SlotChildren};
 use crate::supervisor::Child;
-use crate::task::Owner;
+use crate::task::TaskOwner;
 
 /// A dynamic supervisor: any number of children of one class, up to a limit. Cheap to clone.
 pub struct Dynamic<A: Actor> {
     slot: Arc<Slot>,
     pool: Arc<Pool>,
     /// The function that starts the child for any key; `None` unless children are started on demand.
-    on_demand: Option<Spawn>,
+    on_demand: Option<SpawnFn>,
     actor: PhantomData<fn() -> A>,
 }
 
@@ -49,7 +49,7 @@ impl<A: Actor> Dynamic<A> {
             limit,
             Restart::Temporary,
             intensity,
-            Some(spawner::<A>(make_args)),
+            Some(make_spawn_fn::<A>(make_args)),
         )
     }
 
@@ -58,7 +58,7 @@ impl<A: Actor> Dynamic<A> {
         limit: usize,
         restart: Restart,
         intensity: Intensity,
-        on_demand: Option<Spawn>,
+        on_demand: Option<SpawnFn>,
     ) -> Self {
         let pool = Pool::new(limit, restart, intensity, on_demand.is_some());
         Self {
@@ -80,8 +80,11 @@ impl<A: Actor> Dynamic<A> {
         make_args: impl Fn(&Settings) -> A::Args + Send + Sync + 'static,
     ) -> Result<Address<A::Msg>, StartError> {
         let slot = self.new_slot(key.into(), Phase::Starting);
-        self.reserve()?
-            .admit(&slot, spawner::<A>(move |settings, _| make_args(settings)), None)?;
+        self.reserve()?.admit_child(
+            &slot,
+            make_spawn_fn::<A>(move |settings, _| make_args(settings)),
+            None,
+        )?;
         Ok(Address::new(slot))
     }
 
@@ -93,7 +96,7 @@ impl<A: Actor> Dynamic<A> {
         self.pool.table().status.run_if_open()?;
         Ok(Reservation {
             dynamic: self.clone(),
-            counted: self.pool.take_place()?,
+            counted: self.pool.reserve_capacity()?,
         })
     }
 
@@ -110,7 +113,7 @@ impl<A: Actor> Dynamic<A> {
             return Address::new(self.new_slot(Arc::from(key), Phase::Closed));
         };
         let slot = self.new_slot(Arc::from(key), Phase::Idle);
-        table.sweep();
+        table.remove_unused_slots();
         table.insert(PoolChild::new(&slot, spawn));
         Address::new(slot)
     }
@@ -142,7 +145,7 @@ impl<A: Actor> Dynamic<A> {
     }
 
     fn new_slot(&self, key: Arc<str>, phase: Phase) -> Arc<Slot> {
-        let slot = Slot::new(key, A::CLASS, Below::Nothing, phase);
+        let slot = Slot::new(key, A::CLASS, SlotChildren::Nothing, phase);
         slot.set_parent(&self.slot);
         slot
     }
@@ -177,15 +180,20 @@ impl<A: Actor> Reservation<A> {
         let slot = self.dynamic.new_slot(key.into(), Phase::Starting);
         let address = Address::new(Arc::clone(&slot));
         let companion = Box::pin(companion(address.clone()));
-        self.admit(
+        self.admit_child(
             &slot,
-            spawner::<A>(move |settings, _| make_args(settings)),
+            make_spawn_fn::<A>(move |settings, _| make_args(settings)),
             Some(companion),
         )?;
         Ok(address)
     }
 
-    fn admit(self, slot: &Arc<Slot>, spawn: Spawn, companion: Option<Companion>) -> Result<(), StartError> {
+    fn admit_child(
+        self,
+        slot: &Arc<Slot>,
+        spawn: SpawnFn,
+        companion: Option<Companion>,
+    ) -> Result<(), StartError> {
         let run = {
             let mut table = self.dynamic.pool.table();
             let run = Arc::clone(table.status.run_if_open()?);
@@ -212,15 +220,15 @@ impl<A: Actor> Reservation<A> {
 
 type Companion = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Starts a companion task. The task holds a reference to the supervisor's run, so the supervisor is not restarted before the
-/// companion has ended.
+/// Starts a child's companion task, which outlives the child's restarts (for example to own a socket). The task holds a reference
+/// to the supervisor's current run, so the supervisor is not restarted before the companion has ended.
 fn spawn_companion(companion: Companion, slot: &Arc<Slot>, run: &Arc<Run>) -> AbortHandle {
     let guard = CompanionGuard(Arc::clone(run), Arc::clone(slot));
     // A tuple drops its fields in order, so the companion is dropped before the guard, even if the task is aborted.
     let pair = (companion, guard);
 
-    let owner = Owner::new(slot, &run.tree, Weak::new(), Instant::now());
-    slot.state().companion_owner = Some(Arc::<Owner>::downgrade(&owner));
+    let owner = TaskOwner::new(slot, &run.tree, Weak::new(), Instant::now());
+    slot.state().companion_owner = Some(Arc::<TaskOwner>::downgrade(&owner));
 
     let _entered = run.tree.runtime.enter();
     let task = tokio::spawn(async move {
@@ -230,18 +238,18 @@ fn spawn_companion(companion: Companion, slot: &Arc<Slot>, run: &Arc<Run>) -> Ab
     task.abort_handle()
 }
 
-/// When dropped, tells the supervisor that the companion task has ended.
+/// When dropped, tells the supervisor that a child's companion task (the task that outlives the child's restarts) has ended.
 struct CompanionGuard(Arc<Run>, Arc<Slot>);
 
 impl Drop for CompanionGuard {
     fn drop(&mut self) {
-        self.0.tell(Event::CompanionEnded(Arc::clone(&self.1)));
+        self.0.send_event(Event::CompanionEnded(Arc::clone(&self.1)));
     }
 }
 
 impl<A: Actor> From<&Dynamic<A>> for Child {
     fn from(dynamic: &Dynamic<A>) -> Self {
-        dynamic.pool.child_in(&dynamic.slot)
+        dynamic.pool.make_child_spec(&dynamic.slot)
     }
 }
 

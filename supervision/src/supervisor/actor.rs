@@ -6,28 +6,28 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{Child, DRAIN_GRACE, Group};
+use super::{Child, DRAIN_GRACE, StaticSupervisor};
 use crate::actor::{Actor, Drained};
-use crate::address::A_YEAR;
+use crate::address::OVERFLOW_TIMEOUT;
 use crate::context::{Context, Timer};
 use crate::crash::CrashReport;
-use crate::end::End;
+use crate::end::EndReason;
 use crate::error::ActorError;
 use crate::inspection::Inspection;
-use crate::restart::{Intensity, Restart, Restarts, log_restart};
+use crate::restart::{Intensity, RecentRestarts, Restart, log_restart};
 use crate::run::{Event, Run};
 use crate::settings::Settings;
 use crate::slot::Phase;
-use crate::strategy::Stage;
+use crate::strategy::ChildStage;
 
 /// The actor of a static supervisor. When this actor ends, its children are killed; when it is restarted, its children are too.
-pub(super) struct GroupActor;
+pub(super) struct StaticSupervisorActor;
 
-pub(super) struct GroupState {
+pub(super) struct StaticSupervisorState {
     run: Arc<Run>,
-    group: Arc<Group>,
-    children: Vec<Supervised>,
-    restarts: Restarts,
+    group: Arc<StaticSupervisor>,
+    children: Vec<SupervisedChild>,
+    restarts: RecentRestarts,
     /// True until all children have started for the first time.
     is_starting: bool,
     shutdown: Option<Shutdown>,
@@ -40,37 +40,40 @@ struct Shutdown {
 }
 
 /// A child specification together with the supervisor's bookkeeping about that child.
-struct Supervised {
+struct SupervisedChild {
     child: Arc<Child>,
-    stage: Stage,
+    stage: ChildStage,
     /// The recent restarts of this child, which determine its backoff.
-    restarts: Restarts,
+    restarts: RecentRestarts,
     /// The timer of the child's restart backoff, or of its shutdown deadline.
     timer: Option<Timer>,
-    /// Sends `Event::Outdated` when the child's condition must be evaluated again.
+    /// Sends `Event::Outdated` when the condition under which the child runs (see `Child::only_while`) must be evaluated again.
     condition: Option<Timer>,
     /// The deadline of the child's shutdown, if a shutdown has begun.
     deadline: Option<Instant>,
 }
 
-impl Actor for GroupActor {
+impl Actor for StaticSupervisorActor {
     const CLASS: &'static str = "supervisor";
     type Msg = Event;
-    type Args = Arc<Group>;
-    type State = GroupState;
+    type Args = Arc<StaticSupervisor>;
+    type State = StaticSupervisorState;
 
-    async fn pre_start(ctx: &Context<Event>, group: Arc<Group>) -> Result<GroupState, ActorError> {
+    async fn pre_start(
+        ctx: &Context<Event>,
+        group: Arc<StaticSupervisor>,
+    ) -> Result<StaticSupervisorState, ActorError> {
         let children = group.children();
         let mut names = HashSet::new();
         if let Some(twice) = children.iter().find(|child| !names.insert(&child.slot.name)) {
             return Err(ActorError(format!("two children named {:?}", twice.slot.name)));
         }
 
-        let mut state = GroupState {
+        let mut state = StaticSupervisorState {
             run: Arc::clone(ctx.run()),
-            children: children.into_iter().map(Supervised::new).collect(),
+            children: children.into_iter().map(SupervisedChild::new).collect(),
             group,
-            restarts: Restarts::default(),
+            restarts: RecentRestarts::default(),
             is_starting: true,
             shutdown: None,
         };
@@ -79,7 +82,11 @@ impl Actor for GroupActor {
         Ok(state)
     }
 
-    async fn handle(ctx: &Context<Event>, event: Event, state: &mut GroupState) -> Result<(), ActorError> {
+    async fn handle(
+        ctx: &Context<Event>,
+        event: Event,
+        state: &mut StaticSupervisorState,
+    ) -> Result<(), ActorError> {
         let (Event::Started(slot)
         | Event::Ended(slot, _)
         | Event::Retry(slot)
@@ -90,7 +97,7 @@ impl Actor for GroupActor {
         else {
             return Ok(());
         };
-        let is_in_slot = |known: &Supervised| Arc::ptr_eq(&known.child.slot, slot);
+        let is_in_slot = |known: &SupervisedChild| Arc::ptr_eq(&known.child.slot, slot);
         let Some(index) = state.children.iter().position(is_in_slot) else {
             return Ok(());
         };
@@ -99,15 +106,15 @@ impl Actor for GroupActor {
         };
 
         match (event, supervised.stage) {
-            (Event::Started(_), Stage::Starting) => supervised.stage = Stage::Up,
-            (Event::Retry(_), Stage::Waiting) => supervised.stage = Stage::Due,
-            (Event::Overdue(slot), _) => slot.kill(End::killed("killed: not drained by the deadline")),
+            (Event::Started(_), ChildStage::Starting) => supervised.stage = ChildStage::Up,
+            (Event::Retry(_), ChildStage::Waiting) => supervised.stage = ChildStage::Due,
+            (Event::Overdue(slot), _) => slot.kill(EndReason::killed("killed: not drained by the deadline")),
             (Event::Ended(_, crash), _) => state.handle_child_end(ctx, index, crash.as_deref())?,
             (Event::Outdated(_), _) if state.shutdown.is_some() || supervised.deadline.is_some() => {}
-            (Event::Outdated(_), Stage::Done) => supervised.stage = Stage::Due,
-            (Event::Outdated(slot), Stage::Starting | Stage::Up) => {
-                supervised.stage = Stage::Restarting;
-                slot.kill(End::Stopped);
+            (Event::Outdated(_), ChildStage::Done) => supervised.stage = ChildStage::Due,
+            (Event::Outdated(slot), ChildStage::Starting | ChildStage::Up) => {
+                supervised.stage = ChildStage::Restarting;
+                slot.kill(EndReason::Stopped);
             }
             (Event::Restart(_), _) if supervised.deadline.is_none() => state.restart_group(index),
             _ => {}
@@ -118,7 +125,11 @@ impl Actor for GroupActor {
         Ok(())
     }
 
-    async fn configure(ctx: &Context<Event>, _: &Settings, state: &mut GroupState) -> Result<(), ActorError> {
+    async fn configure(
+        ctx: &Context<Event>,
+        _: &Settings,
+        state: &mut StaticSupervisorState,
+    ) -> Result<(), ActorError> {
         state.configure_children(ctx)?;
         state.start_due(ctx);
         Ok(())
@@ -127,7 +138,7 @@ impl Actor for GroupActor {
     async fn drain(
         ctx: &Context<Event>,
         deadline: Instant,
-        state: &mut GroupState,
+        state: &mut StaticSupervisorState,
     ) -> Result<Drained, ActorError> {
         let index = state.children.len();
         state.shutdown.get_or_insert(Shutdown { deadline, index });
@@ -135,7 +146,7 @@ impl Actor for GroupActor {
         Ok(Drained::Later)
     }
 
-    fn inspect(state: &GroupState) -> Inspection {
+    fn inspect(state: &StaticSupervisorState) -> Inspection {
         Inspection::default()
             .with("strategy", format!("{:?}", state.group.strategy))
             .with("children", state.children.len())
@@ -144,16 +155,16 @@ impl Actor for GroupActor {
     }
 }
 
-impl Drop for GroupState {
+impl Drop for StaticSupervisorState {
     fn drop(&mut self) {
         self.run.close();
         for supervised in self.children.iter().rev() {
-            supervised.child.slot.kill(End::Stopped);
+            supervised.child.slot.kill(EndReason::Stopped);
         }
     }
 }
 
-impl GroupState {
+impl StaticSupervisorState {
     /// Decides whether the child at `index`, which has ended, is restarted or stays down.
     fn handle_child_end(
         &mut self,
@@ -168,16 +179,16 @@ impl GroupState {
         let restart = supervised.child.restart;
 
         if supervised.deadline.is_some() {
-            supervised.finish();
+            supervised.mark_done();
             // The settings may ask for a new child with the same name, which had to wait until the old child ended.
             return self.configure_children(ctx);
         }
 
         match supervised.stage {
-            Stage::Restarting if restart != Restart::Temporary => supervised.stage = Stage::Due,
-            Stage::Restarting => supervised.finish(),
-            _ if restart.applies(crash.is_some()) => return self.restart(ctx, index, crash),
-            _ => supervised.finish(),
+            ChildStage::Restarting if restart != Restart::Temporary => supervised.stage = ChildStage::Due,
+            ChildStage::Restarting => supervised.mark_done(),
+            _ if restart.should_restart(crash.is_some()) => return self.restart(ctx, index, crash),
+            _ => supervised.mark_done(),
         }
         Ok(())
     }
@@ -210,12 +221,12 @@ impl GroupState {
         };
 
         let wait = log_restart(count, &slot);
-        supervised.stage = Stage::Done;
+        supervised.stage = ChildStage::Done;
         self.restart_group(index);
         if !wait.is_zero()
             && let Some(supervised) = self.children.get_mut(index)
         {
-            supervised.stage = Stage::Waiting;
+            supervised.stage = ChildStage::Waiting;
             supervised.timer = Some(ctx.after(wait, Event::Retry(slot)));
         }
         Ok(())
@@ -223,25 +234,25 @@ impl GroupState {
 
     /// Restarts the child at `index`, and its siblings as the strategy requires. Children that are running are stopped first.
     fn restart_group(&mut self, index: usize) {
-        let affected = self.group.strategy.affected(index, self.children.len());
+        let affected = self.group.strategy.restarted_together(index, self.children.len());
         for at in affected.rev() {
             let Some(supervised) = self.children.get_mut(at) else {
                 continue;
             };
-            let Supervised { child, stage, .. } = supervised;
+            let SupervisedChild { child, stage, .. } = supervised;
             let is_sibling = at != index;
-            if supervised.deadline.is_some() || (is_sibling && *stage == Stage::Waiting) {
+            if supervised.deadline.is_some() || (is_sibling && *stage == ChildStage::Waiting) {
                 continue;
             }
             match stage {
-                Stage::Up | Stage::Starting => {
-                    *stage = Stage::Restarting;
-                    child.slot.kill(End::Stopped);
+                ChildStage::Up | ChildStage::Starting => {
+                    *stage = ChildStage::Restarting;
+                    child.slot.kill(EndReason::Stopped);
                 }
-                // As in OTP, a temporary child that has ended does not come back with its group.
-                Stage::Done if is_sibling && child.restart == Restart::Temporary => continue,
-                Stage::Done | Stage::Waiting => *stage = Stage::Due,
-                Stage::Due | Stage::Restarting => continue,
+                // As in OTP, a temporary child that has ended is not restarted together with its siblings.
+                ChildStage::Done if is_sibling && child.restart == Restart::Temporary => continue,
+                ChildStage::Done | ChildStage::Waiting => *stage = ChildStage::Due,
+                ChildStage::Due | ChildStage::Restarting => continue,
             }
             self.run.count_restart(&child.slot);
         }
@@ -258,7 +269,7 @@ impl GroupState {
         let now = Instant::now();
         let deadline = now
             .checked_add((configured.deadline)(&settings))
-            .unwrap_or(now + A_YEAR);
+            .unwrap_or(now + OVERFLOW_TIMEOUT);
 
         // Shut down the children that are no longer wanted. Each stays in the list until it has ended.
         self.children.retain_mut(|supervised| {
@@ -272,7 +283,7 @@ impl GroupState {
                 return true;
             }
             supervised.shut_down(ctx, deadline);
-            let has_ended = supervised.stage == Stage::Done;
+            let has_ended = supervised.stage == ChildStage::Done;
             if has_ended {
                 supervised.child.slot.close();
             }
@@ -297,7 +308,7 @@ impl GroupState {
             child.slot.set_parent(&self.run.slot);
             let kind = Some(kind);
             self.children
-                .push(Supervised::new(Arc::new(Child { kind, ..child })));
+                .push(SupervisedChild::new(Arc::new(Child { kind, ..child })));
         }
 
         let children = self
@@ -310,30 +321,30 @@ impl GroupState {
 
     /// Starts the children that may be started now.
     fn start_due(&mut self, ctx: &Context<Event>) {
-        let mut stages: Vec<Stage> = self.children.iter().map(|supervised| supervised.stage).collect();
+        let mut stages: Vec<ChildStage> = self.children.iter().map(|supervised| supervised.stage).collect();
         for (index, supervised) in self.children.iter_mut().enumerate() {
             if !self.group.strategy.may_start(self.is_starting, index, &stages) {
                 continue;
             }
             if !supervised.meets_condition(ctx) {
-                supervised.stage = Stage::Done;
+                supervised.stage = ChildStage::Done;
                 supervised.child.slot.set_phase(Phase::Idle);
                 if let Some(stage) = stages.get_mut(index) {
-                    *stage = Stage::Done;
+                    *stage = ChildStage::Done;
                 }
                 continue;
             }
 
-            supervised.stage = Stage::Starting;
+            supervised.stage = ChildStage::Starting;
             let Child { slot, spawn, .. } = &*supervised.child;
             slot.set_phase(Phase::Waiting);
             self.run.start_child(slot, spawn);
         }
 
-        let is_up = |stage: &Stage| matches!(stage, Stage::Up | Stage::Done);
+        let is_up = |stage: &ChildStage| matches!(stage, ChildStage::Up | ChildStage::Done);
         if self.is_starting && stages.iter().all(is_up) {
             self.is_starting = false;
-            self.run.started();
+            self.run.announce_started();
         }
     }
 
@@ -347,7 +358,7 @@ impl GroupState {
         loop {
             // Wait for the child that was last asked to shut down.
             let ending = self.children.get(*index);
-            if ending.is_some_and(|supervised| supervised.stage != Stage::Done) {
+            if ending.is_some_and(|supervised| supervised.stage != ChildStage::Done) {
                 return;
             }
             let Some(next) = index.checked_sub(1) else {
@@ -363,12 +374,12 @@ impl GroupState {
     }
 }
 
-impl Supervised {
+impl SupervisedChild {
     fn new(child: Arc<Child>) -> Self {
         Self {
             child,
-            stage: Stage::Due,
-            restarts: Restarts::default(),
+            stage: ChildStage::Due,
+            restarts: RecentRestarts::default(),
             timer: None,
             condition: None,
             deadline: None,
@@ -380,7 +391,7 @@ impl Supervised {
             return true;
         };
         let (holds, outdated) = condition();
-        self.condition = Some(ctx.when(outdated, Event::Outdated(Arc::clone(&self.child.slot))));
+        self.condition = Some(ctx.send_when(outdated, Event::Outdated(Arc::clone(&self.child.slot))));
         holds
     }
 
@@ -389,9 +400,9 @@ impl Supervised {
     fn shut_down(&mut self, ctx: &Context<Event>, deadline: Instant) {
         let slot = &self.child.slot;
         match self.stage {
-            Stage::Due | Stage::Waiting | Stage::Done => return self.finish(),
+            ChildStage::Due | ChildStage::Waiting | ChildStage::Done => return self.mark_done(),
             _ if self.deadline.is_some_and(|told| told <= deadline) => return,
-            Stage::Up if self.deadline.is_some() || slot.drain(deadline) => {
+            ChildStage::Up if self.deadline.is_some() || slot.drain(deadline) => {
                 // A supervisor's children shut down one after the other, so each step gets a grace period.
                 let grace = match slot.shutdown_steps() {
                     1 => Duration::ZERO,
@@ -400,14 +411,14 @@ impl Supervised {
                 let wait = deadline.saturating_duration_since(Instant::now()) + grace;
                 self.timer = Some(ctx.after(wait, Event::Overdue(Arc::clone(slot))));
             }
-            Stage::Up | Stage::Starting | Stage::Restarting => slot.kill(End::Stopped),
+            ChildStage::Up | ChildStage::Starting | ChildStage::Restarting => slot.kill(EndReason::Stopped),
         }
         self.deadline = Some(deadline);
     }
 
-    /// Marks the child as ended for good, and closes its slot.
-    fn finish(&mut self) {
-        self.stage = Stage::Done;
+    /// Marks the child as ended for good, so that it is not started again and calls to it fail.
+    fn mark_done(&mut self) {
+        self.stage = ChildStage::Done;
         self.timer = None;
         self.child.slot.set_phase(Phase::Closed);
     }

@@ -12,19 +12,20 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::crash::CrashKind;
-use crate::end::{End, KillSwitch};
+use crate::end::{EndReason, KillSwitch};
 use crate::error::ActorError;
 use crate::panics::{catch, injected_panic};
 use crate::slot::{Slot, TaskControl};
 use crate::tree::Tree;
 
 tokio::task_local! {
-    /// The owner of the task that is being polled.
-    static CURRENT: Arc<Owner>;
+    /// Links the task that is being polled to its actor, so that nested tasks belong to the same actor.
+    static CURRENT: Arc<TaskOwner>;
 }
 
-/// The owner of the tasks of one run of an actor, or of a companion and its nested tasks.
-pub(crate) struct Owner {
+/// Ties background tasks to one run (execution) of an actor: ends the tasks when the run ends, and crashes the actor when a task
+/// fails. A companion task, which outlives the restarts of its actor, has a separate `TaskOwner` for itself and its nested tasks.
+pub(crate) struct TaskOwner {
     slot: Arc<Slot>,
     tree: Arc<Tree>,
     /// Kills the actor's run when a task fails. Empty for a companion task, which outlives the runs of its actor.
@@ -44,7 +45,7 @@ struct RunningTasks {
 
 /// Keeps a task in its owner's list of running tasks, until this value is dropped.
 struct Registration<'a> {
-    owner: &'a Owner,
+    owner: &'a TaskOwner,
     number: u64,
 }
 
@@ -54,7 +55,7 @@ impl Drop for Registration<'_> {
     }
 }
 
-impl Owner {
+impl TaskOwner {
     pub(crate) fn new(
         slot: &Arc<Slot>,
         tree: &Arc<Tree>,
@@ -72,7 +73,7 @@ impl Owner {
         })
     }
 
-    /// The owner of the calling task, if it has one.
+    /// Returns the link to the actor that has started the calling task, or `None` outside the tasks of actors.
     pub(crate) fn current() -> Option<Arc<Self>> {
         CURRENT.try_with(Arc::clone).ok()
     }
@@ -140,7 +141,7 @@ impl Owner {
 
         // Kill the actor before ending its other tasks, so that the actor cannot mistake their end for a regular one.
         let is_reported = self.kill_switch.upgrade().is_some_and(|kill_switch| {
-            let end = End::Crashed {
+            let end = EndReason::Crashed {
                 kind,
                 text: text.clone(),
                 subject: None,
@@ -149,8 +150,8 @@ impl Owner {
         });
         self.end();
 
-        // Report the crash here if the kill did not. An error is normal while the actor is ending for another reason, and is
-        // then ignored, but a panic is always a bug.
+        // If killing the actor has not recorded this failure as the reason, report the crash here. An error is normal while the
+        // actor is ending for another reason, and is then ignored, but a panic is always a bug.
         let is_companion = Weak::ptr_eq(&self.kill_switch, &Weak::new());
         if !is_reported && (is_companion || kind == CrashKind::Panic) {
             self.tree
@@ -159,7 +160,7 @@ impl Owner {
     }
 }
 
-impl TaskControl for Owner {
+impl TaskControl for TaskOwner {
     fn inject_panic(&self) {
         self.must_panic.store(true, Ordering::SeqCst);
         self.wake_all();
