@@ -38,7 +38,7 @@ pub(crate) struct EventFields {
     attendees: Option<Vec<String>>,
     /// Minutes before the start at which programs remind of it, or none
     reminder: Option<Arg<Limit<u16>>>,
-    /// The same for several reminders, which replace all others
+    /// Minutes before the start for several reminders, which replace all others
     reminders: Option<Vec<String>>,
     /// Where it is
     location: Option<String>,
