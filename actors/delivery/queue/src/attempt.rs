@@ -89,7 +89,7 @@ pub(crate) enum Cause {
         /// The SMTP reply on one line, including its reply code and enhanced status code.
         reply: String,
     },
-    /// A reason that this server has found, and that the bounce tells the sender.
+    /// This server itself has found the problem, and the bounce quotes this explanation to the sender.
     Explained(String),
     /// A reason for administrators only. The bounce tells the sender just the status code.
     Internal(String),
@@ -145,8 +145,8 @@ impl Crashes {
         Self { count, last }
     }
 
-    /// Builds the settlement that holds the message for an administrator. The reason quotes the last crash, because `crash list`
-    /// forgets crashes at a restart.
+    /// Builds the attempt result that puts the message on hold for an administrator, after too many crashes. The reason quotes the
+    /// last crash, because `crash list` forgets crashes at a restart.
     pub(crate) fn hold(&self) -> Settlement {
         let mut text = format!("{} deliveries crashed on this message", self.count);
         if let Some(last) = &self.last {
@@ -159,7 +159,7 @@ impl Crashes {
     }
 }
 
-/// The settlement for a recipient whose route in the configuration discards mail.
+/// The attempt result to record for a recipient whose configured route discards mail.
 pub(crate) fn discarded_by_route() -> Settlement {
     Settlement::Delivered {
         reply: "discarded by a route of the configuration".to_owned(),
@@ -178,7 +178,7 @@ pub(crate) fn count_delivered(first_due: Timestamp, now: Timestamp) {
 }
 
 /// Updates the metrics and writes the log line for the result of a delivery attempt.
-pub(crate) fn log_settled(settle: &Settle, first_due: Timestamp, now: Timestamp) {
+pub(crate) fn log_attempt_result(settle: &Settle, first_due: Timestamp, now: Timestamp) {
     let message = settle.message;
     let recipient = settle.recipient.get();
     let attempt = settle.attempt;

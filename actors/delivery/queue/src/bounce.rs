@@ -1,11 +1,12 @@
 //! Decides what follows a failed delivery attempt: a retry, a delay notice, or a bounce. Also sends success reports to senders who
 //! ask for them. RFC 3461, RFC 3464
 //!
-//! The command that settles the recipient also queues the report to the sender, so both happen or neither does. A report has the
-//! null return path `<>`, so an undeliverable report causes no further report.
+//! The store command that records the result of the attempt also queues the report to the sender, so both happen or neither does. A
+//! report has the null return path `<>`, so an undeliverable report causes no further report.
 //!
-//! Forwarded mail that fails is [kept](keeping), and the person for whom it was forwarded gets a [`notice`]. Mail for root that
-//! fails is held, and its bounce goes to the operators, because a bounce to its sender would take the route that has just failed.
+//! Forwarded mail that fails is [stored in the forwarding account or held in the queue](keeping), and the person for whom it was
+//! forwarded gets a [`notice`]. Mail for root that fails is held, and its bounce goes to the operators, because a bounce to its
+//! sender would take the route that has just failed.
 //!
 //! If an alias expands to several addresses, its success report says `expanded`: the sender must not learn who reads the alias.
 
@@ -40,7 +41,7 @@ use store::{
 };
 
 use self::{
-    dsn::{NoReport, ReaderRole, ReportReader, UNVERIFIED},
+    dsn::{DsnRecipient, DsnRecipientRole, NoDsnReason, UNVERIFIED},
     keeping::WhereKept,
 };
 use crate::{
@@ -53,10 +54,10 @@ use crate::{
 /// Bytes that are left free at the end of a recorded failure reason, for remarks that are appended later.
 const REASON_SUFFIX_BYTES: usize = 200;
 
-/// Builds the store commands that record the results of delivery attempts, together with the delivery status notifications (DSN)
-/// for the senders.
+/// Builds the store commands (`Settle`) that record a recipient as delivered, deferred, held or bounced after a delivery attempt.
+/// Each command includes the delivery status notification (DSN) for the sender, if one is due.
 #[derive(Clone, Copy)]
-pub(crate) struct Settler<'r> {
+pub(crate) struct ResultCommandBuilder<'r> {
     /// Gives access to the store, the clock, the id generator and the thread pool.
     pub(crate) node: &'r Node,
     /// Resolves the sender's address, to route the DSN.
@@ -65,13 +66,18 @@ pub(crate) struct Settler<'r> {
     pub(crate) config: &'r Config,
     /// The tenant whose spool holds the messages.
     pub(crate) tenant: TenantId,
-    /// The supervision path of the delivering actor, which is recorded in the message's trail.
+    /// The supervision path of the delivering actor, which is recorded in the message's trail (delivery history).
     pub(crate) actor: &'r str,
 }
 
-impl Settler<'_> {
+impl ResultCommandBuilder<'_> {
     /// Builds the command that records the result of an attempt, without a DSN to the sender.
-    pub(crate) fn settle(&self, recipient: DueRecipient, attempt: u32, settlement: Settlement) -> Settle {
+    pub(crate) fn build_result_command(
+        &self,
+        recipient: DueRecipient,
+        attempt: u32,
+        settlement: Settlement,
+    ) -> Settle {
         Settle {
             tenant: self.tenant,
             message: recipient.message,
@@ -87,7 +93,7 @@ impl Settler<'_> {
     /// Builds the command that records a failed attempt, together with the bounce or delay notice if the sender must get one.
     ///
     /// An undeliverable message is held for an administrator if its sender cannot be notified.
-    pub(crate) async fn settle_failure(
+    pub(crate) async fn build_failure_command(
         &self,
         recipient: DueRecipient,
         attempt: u32,
@@ -104,19 +110,20 @@ impl Settler<'_> {
 
         Settle {
             accept,
-            ..self.settle(recipient, attempt, settlement)
+            ..self.build_result_command(recipient, attempt, settlement)
         }
     }
 
-    /// Like [`Self::settle_failure`], for a post that a mailing list refuses. If the sender cannot be notified, the post is dropped
-    /// instead of held, because no administrator wants it. Mail for root is still held.
-    pub(crate) async fn settle_list_refusal(
+    /// Builds the command that records that a mailing list has refused a post, with the bounce to the sender. If the sender cannot
+    /// be notified, the post is dropped and not held as in [`Self::build_failure_command`], because no administrator wants it. Mail
+    /// for root is still held.
+    pub(crate) async fn build_list_refusal_command(
         &self,
         recipient: DueRecipient,
         attempt: u32,
         failure: &Failure,
     ) -> Settle {
-        let mut settle = self.settle_failure(recipient, attempt, failure).await;
+        let mut settle = self.build_failure_command(recipient, attempt, failure).await;
         let view = Box::pin(recipient.read(self.node, self.tenant)).await;
         if view.is_ok_and(|view| view.is_some_and(|view| self.is_kept_for_root(&view, failure))) {
             return settle;
@@ -128,7 +135,8 @@ impl Settler<'_> {
         settle
     }
 
-    /// Whether a failed message must be held because it is mail for root, which applies until an administrator bounces it by hand.
+    /// Whether an undeliverable message must stay in the queue because it is addressed to the system user root. Such mail bounces
+    /// only when an administrator bounces it by hand.
     fn is_kept_for_root(&self, view: &SpoolView, failure: &Failure) -> bool {
         let named = original_address(&view.recipient);
         let directory = self.directory.snapshot();
@@ -161,7 +169,7 @@ impl Settler<'_> {
         let deferred = |why| (Settlement::Deferred { next_due, why }, None);
 
         let Ok(Some(view)) = recipient.read(self.node, self.tenant).await else {
-            // The recipient has left the queue or cannot be read, so the store will reject the settlement anyway.
+            // The recipient has left the queue or cannot be read, so the store will reject whatever result is returned here.
             return deferred(why);
         };
 
@@ -182,8 +190,8 @@ impl Settler<'_> {
             return deferred(why);
         };
 
-        // The provider of a connected account was chosen by one user, so its replies must not suppress an address for the whole
-        // tenant.
+        // The provider of a connected (external) account was chosen by one user, so its replies must not suppress an address for
+        // the whole tenant.
         let is_trusted = !leads_to_provider(&view.recipient.route);
         if is_trusted && is_for_good(failure.status) && matches!(failure.cause, Cause::Reply { .. }) {
             suppress(self.node, self.tenant, &view.recipient.address, why.clone()).await;
@@ -215,15 +223,15 @@ impl Settler<'_> {
         match (action, report) {
             (DeliveryAction::Delayed(_), report) => (Settlement::Deferred { next_due, why }, report.ok()),
             (_, Ok(report)) => (Settlement::Bounced { why }, Some(report)),
-            (_, Err(NoReport::Pointless(reason))) => {
+            (_, Err(NoDsnReason::Pointless(reason))) => {
                 let why = why.and(format_args!("no report: {reason}"));
                 (Settlement::Bounced { why }, None)
             }
-            (_, Err(NoReport::Unverified)) => {
+            (_, Err(NoDsnReason::Unverified)) => {
                 let why = why.and(format_args!("no report: {UNVERIFIED}"));
                 (Settlement::Held { why }, None)
             }
-            (_, Err(NoReport::NotNow(reason))) => {
+            (_, Err(NoDsnReason::NotNow(reason))) => {
                 deferred(why.and(format_args!("cannot report it: {reason}")))
             }
         }
@@ -262,11 +270,11 @@ impl Settler<'_> {
             return (Settlement::Held { why }, None);
         };
 
-        let operators = ReportReader {
+        let operators = DsnRecipient {
             address: &address,
             tenant,
             routes,
-            role: ReaderRole::Operator,
+            role: DsnRecipientRole::Operator,
         };
         let report = self.write_report_for(operators, message, view, DeliveryAction::Failed, Some(failure));
         match report.await {
@@ -297,12 +305,12 @@ impl Settler<'_> {
     }
 }
 
-/// Builds the settlement that holds a message, with a remark on why no bounce was sent.
-fn hold_without_report(why: &Reason, missing: NoReport) -> (Settlement, Option<Accept>) {
+/// Builds the attempt result that puts an undeliverable message on hold, with a remark on why no bounce was sent.
+fn hold_without_report(why: &Reason, missing: NoDsnReason) -> (Settlement, Option<Accept>) {
     let missing = match missing {
-        NoReport::Pointless(reason) => reason.to_owned(),
-        NoReport::Unverified => UNVERIFIED.to_owned(),
-        NoReport::NotNow(reason) => reason,
+        NoDsnReason::Pointless(reason) => reason.to_owned(),
+        NoDsnReason::Unverified => UNVERIFIED.to_owned(),
+        NoDsnReason::NotNow(reason) => reason,
     };
     let why = Reason::new(
         why.kind,

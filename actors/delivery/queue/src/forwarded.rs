@@ -27,8 +27,9 @@ use crate::provenance::{original_address, read_arrival};
 /// The local address on whose behalf a message is forwarded, and the mechanism that forwards it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Forwarder {
-    /// The forwarding address, in one of our domains. For mail to a masked address this is the mask, never its owner's address. For
-    /// other mail to an account this is the account's current address, because a former address may belong to somebody else.
+    /// The forwarding address, in one of our domains. For mail to a masked address (a private alias) this is the masked address,
+    /// never its owner's address. For other mail to an account this is the account's current address, because a former address may
+    /// belong to somebody else.
     pub(crate) address: EmailAddress,
     pub(crate) kind: ForwarderKind,
 }
@@ -67,8 +68,8 @@ pub(crate) fn is_forwarded(
     forwarder(view, directory, tenant, id, message, recipient).is_some()
 }
 
-/// Returns on whose behalf the message is forwarded to a recipient, or `None` if it is not forwarded. If the message's trail cannot
-/// be read, the envelope alone decides. Does blocking reads of the store.
+/// Returns on whose behalf the message is forwarded to a recipient, or `None` if it is not forwarded. If the message's trail
+/// (delivery history) cannot be read, the envelope alone decides. Does blocking reads of the store.
 pub(crate) fn forwarder(
     view: &View,
     directory: &DirectorySnapshot,
@@ -105,7 +106,7 @@ pub(crate) fn forwarder(
     Some(forwarder)
 }
 
-/// The recipients that the trail lists for a message of any tenant. Does blocking reads of the store.
+/// The recipients that the trail (delivery history) lists for a message of any tenant. Does blocking reads of the store.
 fn recipients_of(view: &View, id: MessageId) -> Result<Vec<EmailAddress>, ReadError> {
     let Some(tenant) = trail::tenant_of(view, id)? else {
         return Ok(Vec::new());
@@ -134,8 +135,9 @@ pub(crate) enum FailedForward {
     KeptCopy,
 }
 
-/// Like [`forwarder`], for a message whose last attempt has failed. It also recognises a redirect to a mailbox on this server, and
-/// returns read errors instead of guessing. Does blocking reads of the store.
+/// Finds on whose behalf a message was being forwarded when its last attempt failed. Unlike [`forwarder`], this function also
+/// recognises a redirect to a mailbox on this server, and returns read errors instead of guessing. Does blocking reads of the
+/// store.
 pub(crate) fn failed_forward(
     view: &View,
     directory: &DirectorySnapshot,
@@ -174,8 +176,8 @@ pub(crate) fn failed_forward(
     Ok(forwarder.map(FailedForward::Of))
 }
 
-/// Whether the envelope alone shows that a message only passes through to a relay domain, which saves reading its trail. The test
-/// is safe because aliases, scripts and lists give their copies a return path in one of our domains.
+/// Whether the envelope alone shows that a message only passes through to a relay domain, which saves reading its trail (delivery
+/// history). The test is safe because aliases, scripts and lists give their copies a return path in one of our domains.
 fn is_relayed(directory: &DirectorySnapshot, message: &SpoolMessage, recipient: &SpoolRecipient) -> bool {
     let (Route::Remote(_), ReversePath::Address(sender)) = (&recipient.route, &message.reverse_path) else {
         return false;
@@ -231,7 +233,7 @@ fn redirecting_account(
     }
 
     let recorded = arrival.sent_for()?;
-    // A masked address is recognised by its syntax, so that it is still treated as a mask after its domain was deleted.
+    // A masked address is recognised by its syntax, so that it still hides its owner after its domain was deleted.
     let present = account
         .filter(|_| !message::mask::has_form(&recorded))
         .and_then(|account| directory.address(account));

@@ -63,7 +63,7 @@ pub(crate) async fn write_signed_message(
 
 /// Returns the From address for mail that this server writes, with its DKIM keys: the postmaster of the host name, or of the
 /// nearest parent domain that has keys.
-pub(crate) async fn postmaster(
+pub(crate) async fn find_signing_postmaster(
     node: &Node,
     directory: &Directory,
     host: &DomainName,

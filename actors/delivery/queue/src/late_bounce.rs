@@ -1,9 +1,9 @@
 //! Handles asynchronous bounces, which come back after another server has accepted a message. Behind a smart host most bounces are
 //! of this kind.
 //!
-//! `report` parses a bounce, and `proof` decides whether it is genuine. A genuine bounce adds a step to the trail of the original
-//! message and emits an event. The step is written only once, and before the bounce is delivered, so after a crash the next attempt
-//! completes the work.
+//! `report` parses a bounce, and `proof` decides whether it is genuine. A genuine bounce adds a step to the trail (delivery
+//! history) of the original message and emits an event. The step is written only once, and before the bounce is delivered, so after
+//! a crash the next attempt completes the work.
 
 mod proof;
 mod report;
@@ -34,20 +34,21 @@ use telemetry::QUEUE_BOUNCED;
 use tokio::time::sleep;
 
 use self::{
-    proof::{Bounce, Findings, ProvenFailure, SentMessage},
+    proof::{Bounce, BounceFindings, ProvenFailure, SentMessage},
     report::FailureReport,
 };
 use crate::{
     attempt::truncate_for_record,
-    secret_links::{NOT_SHOWN, quotes_link},
+    secret_links::{REDACTED_REPLY_TEXT, quotes_link},
 };
 
 /// How many chunks of a bounce are read. The delivery status and the returned header are near the beginning.
 const MAX_CHUNKS: u32 = 2;
 
-/// A bounce can arrive before the delivery that it reports on is recorded in the trail. The bounce then waits for that record, up
-/// to `MAX_WAITS` times `WAIT_INTERVAL`. On a busy machine, committing the record can take seconds.
-const MAX_WAITS: u32 = 50;
+/// A bounce can arrive before the delivery that it reports on is recorded in the trail (delivery history). The bounce then waits
+/// for that record, up to `MAX_WAITS_FOR_DELIVERY_RECORD` times `WAIT_INTERVAL`. On a busy machine, committing the record can take
+/// seconds.
+const MAX_WAITS_FOR_DELIVERY_RECORD: u32 = 50;
 const WAIT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Whether a message has the envelope of a bounce: no login, and a return path that is empty or belongs to a mail system.
@@ -59,8 +60,8 @@ pub(crate) fn has_bounce_envelope(message: &SpoolMessage) -> bool {
         }
 }
 
-/// Records the delivery failures that an incoming bounce proves, in the trail of the original message. An error is only logged,
-/// because the bounce must reach the sender in any case.
+/// Records the delivery failures that an incoming bounce proves, in the trail (delivery history) of the original message. An error
+/// is only logged, because the bounce must reach the sender in any case.
 pub(crate) async fn record_failures(
     node: &Node,
     tenant: TenantId,
@@ -81,7 +82,7 @@ pub(crate) async fn record_failures(
 }
 
 async fn try_to_record_failures(node: &Node, bounce: &Bounce, blob: &BlobRef) -> Result<(), Problem> {
-    for _ in 0..=MAX_WAITS {
+    for _ in 0..=MAX_WAITS_FOR_DELIVERY_RECORD {
         let owned_bounce = bounce.clone();
         let owned_blob = blob.clone();
         let Some(found) = node
@@ -103,14 +104,15 @@ async fn try_to_record_failures(node: &Node, bounce: &Bounce, blob: &BlobRef) ->
 }
 
 /// Parses a stored bounce and checks which failures it proves. Does blocking reads of the store.
-fn examine_bounce(store: &Store, bounce: &Bounce, blob: &BlobRef) -> Result<Option<Findings>, Problem> {
+fn examine_bounce(store: &Store, bounce: &Bounce, blob: &BlobRef) -> Result<Option<BounceFindings>, Problem> {
     let view = store.snapshot();
     let Some(TrailEvent::Accepted { arrival, .. }) =
         trail::accepted(&view, bounce.tenant, bounce.id)?.map(|step| step.event)
     else {
         return Ok(None);
     };
-    // A bounce without a client was written by this server, and its failure is in the trail already.
+    // A bounce that did not arrive from an SMTP client was written by this server, and its failure is in the trail (delivery
+    // history) already.
     let Some(client) = arrival.peer else {
         return Ok(None);
     };
@@ -122,13 +124,13 @@ fn examine_bounce(store: &Store, bounce: &Bounce, blob: &BlobRef) -> Result<Opti
     }
 
     match FailureReport::parse(&text) {
-        Some(report) => bounce.prove(&view, client.ip().to_canonical(), &report),
+        Some(report) => bounce.verify_reported_failures(&view, client.ip().to_canonical(), &report),
         None => Ok(None),
     }
 }
 
-/// Records one proven failure: adds a step to the original message's trail, emits the bounce event, and suppresses the address if
-/// it no longer exists.
+/// Records one proven failure: adds a step to the original message's trail (delivery history), emits the bounce event, and
+/// suppresses the address if it no longer exists.
 async fn record_failure(
     node: &Node,
     bounce: &Bounce,
@@ -138,7 +140,7 @@ async fn record_failure(
     let tenant = bounce.tenant;
     let mut reply = failure.reply.clone();
     if quotes_link(&reply) {
-        reply = format!("{} {NOT_SHOWN}", failure.status);
+        reply = format!("{} {REDACTED_REPLY_TEXT}", failure.status);
     }
     let server = format!("after it was handed over, {}", failure.reporter);
     let reply = format!("{reply:.700}");
@@ -155,8 +157,8 @@ async fn record_failure(
 
     let settlement = Settlement::Bounced { why: reason.clone() };
     let step = TrailStep {
-        // Trails are sorted by time, so the bounce must not be dated before the delivery. Another node with a faster clock may have
-        // recorded that delivery.
+        // Trails (delivery histories) are sorted by time, so the bounce must not be dated before the delivery. Another node with a
+        // faster clock may have recorded that delivery.
         at: node.clock.timestamp().max(failure.delivered),
         command: None,
         actor: String::new(),

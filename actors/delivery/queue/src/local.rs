@@ -44,8 +44,8 @@ use crate::{
     time::QueueTime,
 };
 
-/// The actor path under which alerts are queued, as it appears in a message's trail. An account always keeps a copy of a message
-/// from this actor.
+/// The actor path that marks a queued message as an alert of this server, as it appears in the message's delivery history. An
+/// account keeps a copy of such a message, whatever its scripts and forwarding rules say.
 pub const ALERT_SENDER: &str = "/checks";
 
 /// How long the queue waits before it retries after the store could not be read or written.
@@ -115,7 +115,7 @@ pub struct State {
     /// Whether the last read of the due index found no mail at all, due now or later, and no mail has arrived since.
     is_idle: bool,
     is_reading: bool,
-    /// Whether more recipients are due than the active window had room for.
+    /// Whether more recipients are due than fit into `window`, the bounded set of recipients that the queue holds in memory.
     has_more: bool,
     timer: ReadTimer,
     reader: Tasks,
@@ -168,7 +168,7 @@ impl Actor for LocalQueue {
             } => state.worker_done(ctx, worker, recipient, is_recorded),
             Msg::Missed => {
                 state.is_idle = false;
-                state.follow_share(ctx);
+                state.apply_work_share_change(ctx);
                 state.read(ctx);
             }
             Msg::Read if state.is_idle && !(state.args.is_branch_used)() => ctx.passivate(),
@@ -215,8 +215,8 @@ impl Args {
         }
     }
 
-    /// This node's share of the tenant's messages. Returns `None` if nodes do not divide the work, so that this queue delivers all
-    /// local mail.
+    /// The part of the tenant's messages that this cluster node delivers. Returns `None` if nodes do not divide the work, so that
+    /// this queue delivers all local mail.
     fn share(&self) -> Option<WorkShare> {
         if self.node.divides_work() {
             Some(self.node.share())
@@ -226,8 +226,8 @@ impl Args {
     }
 }
 
-/// Reads the due local recipients that belong to this node's share. Does blocking reads of the store.
-fn read_share(
+/// Reads the due local recipients whose messages are assigned to this cluster node. Does blocking reads of the store.
+fn read_due_in_work_share(
     store: &Store,
     config: &Config,
     tenant: TenantId,
@@ -239,7 +239,8 @@ fn read_share(
         let view = store.snapshot();
         let restricted = restrict_due_index(&view, tenant, |partition| share.has(partition));
         view.check_available()?;
-        // If the due index is damaged, it cannot be restricted to the share. Each node then tries all mail.
+        // If the index of due recipients is damaged, the read cannot be restricted to this node's messages. Each node then tries
+        // all mail.
         if restricted.is_ok() {
             return read_due_in(
                 &view,
@@ -282,9 +283,9 @@ impl State {
         self.has_more |= self.window.take_overflow();
     }
 
-    /// Applies a change of this node's share: drops the waiting recipients that now belong to other nodes. Attempts that have begun
-    /// continue.
-    fn follow_share(&mut self, ctx: &Context<Msg>) {
+    /// Handles a new division of the messages among the cluster nodes: drops the waiting recipients that now belong to other nodes.
+    /// Attempts that have begun continue.
+    fn apply_work_share_change(&mut self, ctx: &Context<Msg>) {
         let Some(share) = self.args.share() else { return };
         self.window.retain_waiting(|message| share.has_id(message.id()));
         self.workers = self.args.worker_limit(&ctx.settings());
@@ -390,15 +391,17 @@ impl State {
         let node = self.args.node.clone();
         let tenant = self.args.tenant;
         let queue = ctx.address();
-        // Read as many rows as the whole window holds, because the first rows may be recipients that are in the window already.
+        // Read as many recipients as the queue can hold in memory, not just as many as are missing: the first rows may be
+        // recipients that the queue holds already.
         let limit = self.window.limit();
         let time = QueueTime::of(&node.clock);
         let config = ctx.settings().shared_of::<Config>();
         let share = self.args.share();
 
         self.reader.spawn("read", async move {
-            let read =
-                node.try_read(move |store| read_share(store, &config, tenant, share.as_ref(), time, limit));
+            let read = node.try_read(move |store| {
+                read_due_in_work_share(store, &config, tenant, share.as_ref(), time, limit)
+            });
             let page = read.await.unwrap_or_else(|error| {
                 tracing::error!(target: "angarium::queue", why = %error, "cannot read the spool");
                 DuePage {
@@ -525,7 +528,7 @@ mod tests {
         for (is_leading, expected) in [(false, &accepted[3..4]), (true, &accepted[3..])] {
             let share = WorkShare::new(NodeId::new(2), is_leading, vec![NodeId::new(1), NodeId::new(2)]);
             let time = QueueTime::of(&fixture.clock);
-            let page = read_share(
+            let page = read_due_in_work_share(
                 &fixture.store,
                 &fixture.config,
                 DEFAULT_TENANT,

@@ -22,11 +22,11 @@ use store::{
 
 use crate::{
     attempt::{DueRecipient, Failure, truncate_for_record},
-    bounce::Settler,
+    bounce::ResultCommandBuilder,
 };
 
-/// The actor path that a post's trail shows for a moderator's decision.
-const ACTOR: &str = "/moderation";
+/// The actor path that a post's trail (delivery history) shows for a moderator's decision.
+const TRAIL_ACTOR_PATH: &str = "/moderation";
 
 /// Composes the notice that asks the moderators for approval. Returns the text before and the text after the attached post.
 pub(crate) fn notice(
@@ -120,12 +120,12 @@ pub async fn decide(
         .attempts
         .saturating_add(1);
 
-    let settler = Settler {
+    let builder = ResultCommandBuilder {
         node: context,
         directory: context.service::<Directory>()?,
         config: &context.config(),
         tenant: list.tenant,
-        actor: ACTOR,
+        actor: TRAIL_ACTOR_PATH,
     };
     let post = DueRecipient {
         message: id,
@@ -137,7 +137,7 @@ pub async fn decide(
             ReasonKind::Operator,
             truncate_for_record(format!("approved by {who}")),
         );
-        settler.settle(
+        builder.build_result_command(
             post,
             attempt,
             Settlement::Deferred {
@@ -148,7 +148,7 @@ pub async fn decide(
     } else {
         let reason = "A moderator of the list has rejected the message";
         let failure = Failure::explained(ReasonKind::Operator, EnhancedCode::new(5, 7, 1), reason);
-        let settle = settler.settle_list_refusal(post, attempt, &failure).await;
+        let settle = builder.build_list_refusal_command(post, attempt, &failure).await;
         // The bounce could not be written. Committing the resulting deferral would release the rejected post, so fail instead.
         if let Settlement::Deferred { why, .. } = &settle.settlement {
             return Err(Problem::unavailable(format!("the post is still held: {why}")));
@@ -189,7 +189,8 @@ impl Operation for MailingListHeld {
         });
         let mut held = held.await?;
 
-        // Hide subjects from the help desk, as trails do. Callers who may decide about posts need the subjects.
+        // Hide subjects from the help desk, as trails (delivery histories) do. Callers who may decide about posts need the
+        // subjects.
         let scopes = call.caller.scopes;
         if !scopes.has(Scope::QueueRead) && !scopes.has(Scope::AccountsWrite) {
             held.iter_mut().for_each(|post| post.subject.clear());

@@ -18,7 +18,7 @@ pub(crate) fn original_address(recipient: &SpoolRecipient) -> EmailAddress {
     EmailAddress::parse_utf8(&recipient.original).unwrap_or_else(|_| recipient.address.clone())
 }
 
-/// Reads from a message's trail how the message came into the spool. Does blocking reads of the store.
+/// Reads from a message's trail (delivery history) how the message came into the spool. Does blocking reads of the store.
 pub(crate) fn read_arrival(
     view: &View,
     tenant: TenantId,
@@ -32,7 +32,7 @@ pub(crate) fn read_arrival(
 
 /// How many generations of copies are followed back to the message that a client sent. Copies are made for other tenants and for
 /// list members.
-const MAX_COPIES: usize = 4;
+const MAX_COPY_GENERATIONS: usize = 4;
 
 /// Returns how a message arrived at this server. For a copy, returns the arrival of the original message.
 pub(crate) fn original_arrival(
@@ -43,8 +43,8 @@ pub(crate) fn original_arrival(
     first_arrival(view, tenant, message, &[Relation::Copy])
 }
 
-/// Like [`original_arrival`], but mail that a Sieve script sent is also traced back to the incoming message on which the script
-/// ran.
+/// Returns how the message that caused this message arrived. A copy is traced back to its original as in [`original_arrival`], and
+/// mail that a Sieve script sent is traced back to the incoming message on which the script ran.
 pub(crate) fn causing_arrival(
     view: &View,
     tenant: TenantId,
@@ -61,7 +61,7 @@ fn first_arrival(
     mut message: MessageId,
     followed: &[Relation],
 ) -> Result<Option<Arrival>, Problem> {
-    for _ in 0..=MAX_COPIES {
+    for _ in 0..=MAX_COPY_GENERATIONS {
         let mut step = trail::accepted(view, tenant, message)?;
         if step.is_none()
             && let Some(other) = trail::tenant_of(view, message)?

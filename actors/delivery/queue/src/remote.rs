@@ -67,7 +67,7 @@ use tokio::{sync::watch, time::Instant};
 
 use self::{
     delivery::{Delivery, DeliverySummary},
-    lanes::{Lane, Waiting},
+    lanes::{Lane, WaitingMessages},
     pool::ConnectionPool,
 };
 use crate::{
@@ -81,7 +81,7 @@ const READ_PAGE_SIZE: usize = 500;
 
 /// How many forwarded messages the queue skips in search of submitted mail. Beyond this number, it reads on only as forwarded
 /// messages are sent.
-const MAX_FORWARDED: usize = 100_000;
+const MAX_SKIPPED_FORWARDED_MESSAGES: usize = 100_000;
 
 /// The maximum number of messages in one delivery task. With more, other queues would wait longer for their turn at the same
 /// servers.
@@ -169,15 +169,16 @@ pub struct RemoteQueue;
 pub struct State {
     args: Args,
     domain: DomainName,
-    /// The queue's path in the supervision tree, which is recorded in the trails of messages.
+    /// The queue's path in the supervision tree, which is recorded in the trails (delivery histories) of messages.
     path: Arc<str>,
     /// The due messages of [`Lane::Main`] that no delivery task has taken yet.
-    waiting: Waiting,
+    waiting: WaitingMessages,
     /// The due messages of [`Lane::Forwarded`] that no delivery task has taken yet.
-    forwarded: Waiting,
+    forwarded: WaitingMessages,
     /// The messages that delivery tasks are working on now.
     active: HashSet<MessageId>,
-    /// Only for a webhook: active messages that the due index has listed again, so they may have a further event to send.
+    /// Only for a webhook's queue: messages that were found due again while a delivery was working on them. Such a message may have
+    /// a further event to send.
     again: HashSet<MessageId>,
     pause: Option<Pause>,
     /// Whether a delivery has just paused the domain, so that the next read must look for messages that need a delay notice or a
@@ -215,8 +216,8 @@ impl Actor for RemoteQueue {
             args,
             domain,
             path: path.into(),
-            waiting: Waiting::default(),
-            forwarded: Waiting::default(),
+            waiting: WaitingMessages::default(),
+            forwarded: WaitingMessages::default(),
             active: HashSet::new(),
             again: HashSet::new(),
             pause: None,
@@ -242,8 +243,8 @@ impl Actor for RemoteQueue {
                 return Ok(());
             }
             Msg::Wake(due) => state.wake(due),
-            // The start cursor is taken here and not in `pre_start`, because the scheduler adds to that cursor until the queue can
-            // receive messages.
+            // Fetch the position at which to begin reading due mail here and not in `pre_start`, because the scheduler keeps
+            // updating that position until the queue can receive messages.
             Msg::Start => state.wake(state.args.starts.take(&state.domain)),
             Msg::Due(due) => state.add_due(due),
             Msg::Ended(messages, end) => state.handle_delivery_end(ctx, &messages, *end),
@@ -252,11 +253,12 @@ impl Actor for RemoteQueue {
                 ctx.passivate();
                 return Ok(());
             }
-            // The connected delivery has already cleared its lane's `connecting` flag, so only `proceed` is left to do.
+            // These messages only wake the actor: `start_pending_work` below does the rest. A delivery that has connected has
+            // already cleared the `connecting` flag itself.
             Msg::Connected | Msg::End => {}
         }
 
-        state.proceed(ctx);
+        state.start_pending_work(ctx);
         if *state.is_draining.borrow() && state.active.is_empty() {
             ctx.stop();
         }
@@ -300,7 +302,7 @@ impl State {
         !has_messages && !self.is_reading && !self.has_more
     }
 
-    const fn lane(&mut self, lane: Lane) -> &mut Waiting {
+    const fn lane(&mut self, lane: Lane) -> &mut WaitingMessages {
         match lane {
             Lane::Main => &mut self.waiting,
             Lane::Forwarded => &mut self.forwarded,
@@ -325,14 +327,15 @@ impl State {
         ctx.address().start();
     }
 
-    /// Handles the result of a read of the due index: messages that the queue does not know yet join the main lane.
+    /// Handles the result of a read of the due index: messages that the queue does not know yet are added to the main waiting list
+    /// ([`Lane::Main`]).
     fn add_due(&mut self, due: DueMessages) {
         self.is_reading = false;
         self.pause = due.pause;
         self.has_more |= due.has_more;
 
-        // Merge the wake-ups into the cursor that was read, not the reverse: only that cursor knows which partition has the next
-        // turn.
+        // Wake-ups may have changed `self.rest` during the read. Merge those positions into the cursor that the read has returned,
+        // not the reverse: only the returned cursor knows which partition of the index is read next (round robin).
         let woken = mem::replace(&mut self.rest, due.rest);
         self.rest.merge(woken);
 
@@ -375,8 +378,8 @@ impl State {
             self.rest.merge(self.cursor_over_all());
             return;
         }
-        // Only the forwarded lane is crowded, so submitted mail continues. The scheduler's next read of the due index finds the
-        // forwarded mail again.
+        // Only forwarded mail has to wait for the busy servers, so submitted mail continues. The scheduler's next read of the due
+        // index finds the forwarded mail again.
         if summary.is_crowded {
             self.forwarded.clear();
             return;
@@ -394,7 +397,7 @@ impl State {
         if let Some((message, error)) = summary.crash {
             QUEUE_DELIVERIES_DIED.count(1);
             ctx.task_crashed(error, crash_subject(message));
-            // The message that caused the crash goes to the back of the lane, so that it does not delay other messages.
+            // The message that caused the crash goes to the back of its waiting list, so that it does not delay other messages.
             self.lane(lane).push_back(message);
         }
         for message in messages {
@@ -405,7 +408,7 @@ impl State {
     }
 
     /// Does the work that is possible now: starts deliveries, reads more of the due index, or starts the idle timeout.
-    fn proceed(&mut self, ctx: &Context<Msg>) {
+    fn start_pending_work(&mut self, ctx: &Context<Msg>) {
         if *self.is_draining.borrow() {
             return;
         }
@@ -415,7 +418,7 @@ impl State {
                 self.deliver(ctx, lane);
             }
         }
-        if self.has_more && self.waiting.is_empty() && self.forwarded.len() < MAX_FORWARDED {
+        if self.has_more && self.waiting.is_empty() && self.forwarded.len() < MAX_SKIPPED_FORWARDED_MESSAGES {
             self.read(ctx);
         }
 
@@ -544,8 +547,8 @@ fn read_mail(
     let is_unread = rest.is_unread();
     let (rows, has_more) = match rest.read(&view, now, READ_PAGE_SIZE) {
         Ok((rows, has_more)) if !(is_unread && rows.is_empty()) => (rows, has_more),
-        // The cursor has failed or found nothing, so search more thoroughly. The index may be damaged, or was written under a wrong
-        // clock or by a former member of the cluster.
+        // Reading from the saved position has failed, or a first read has found nothing, so search the domain's due mail from the
+        // beginning. The index may be damaged, or was written under a wrong clock or by a former member of the cluster.
         _ => (
             read_due(store, config, tenant, &queue, time, READ_PAGE_SIZE)?.rows,
             false,

@@ -16,20 +16,20 @@ use message::dsn::EnhancedCode;
 use smtp::client::{ClientPhase, ServerReply};
 
 use self::{
-    Meaning::{NoSuchAddress, Throttled, Wait},
-    Phases::{All, FromRecipient, OnlyRecipient},
+    ActualMeaning::{NoSuchAddress, Throttled, Wait},
+    SessionPhases::{All, FromRecipient, OnlyRecipient},
     block_texts::is_block,
     topics::{Topic, Topics},
 };
 
 /// The classification of an SMTP refusal, which decides what the queue does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Judgement {
+pub(crate) struct ClassifiedRefusal {
     /// The effective status. With class 4 the message is retried, and with class 5 it bounces. The address is suppressed if the
     /// status [`is_for_good`]. This differs from the status in the reply where that status is misleading.
     pub(crate) status: EnhancedCode,
     pub(crate) scope: Scope,
-    /// Whether the site wants less mail from this server. It is set only together with [`Scope::ServerAddress`].
+    /// Whether the receiving site wants less mail from this server. It is set only together with [`Scope::ServerAddress`].
     pub(crate) is_throttled: bool,
     /// Whether the server accepts this recipient only in another transaction, as after too many recipients. RFC 5321 §4.5.3.1.10
     pub(crate) wants_further_transaction: bool,
@@ -43,7 +43,8 @@ pub(crate) enum Scope {
     Recipient,
     /// The refusal concerns the domain of the return path or of the From address.
     SenderDomain,
-    /// The refusal concerns this server's IP address, or its login at a smart host. Only this scope may pause a whole site.
+    /// The refusal concerns this server's IP address, or its login at a smart host. Only this scope may pause a whole receiving
+    /// site.
     ServerAddress,
 }
 
@@ -62,18 +63,18 @@ pub(crate) enum RefusalCause {
 }
 
 #[derive(Clone, Copy)]
-enum Meaning {
+enum ActualMeaning {
     /// The recipient does not exist or is closed.
     NoSuchAddress,
     /// The message should be retried: the cause is temporary, or this server's administrator can fix it.
     Wait,
-    /// The message should be retried, and the site wants fewer connections.
+    /// The message should be retried, and the receiving site wants fewer connections.
     Throttled,
 }
 
 /// The phases of an SMTP session in which an entry of [`MISLEADING_REPLIES`] applies.
 #[derive(Clone, Copy)]
-enum Phases {
+enum SessionPhases {
     All,
     /// The entry applies only to a reply to RCPT.
     OnlyRecipient,
@@ -83,7 +84,7 @@ enum Phases {
 
 /// Known replies whose codes are misleading. Each entry has the session phases in which it applies, the beginning of the reply, a
 /// lower-case phrase in the reply, and the real meaning.
-const MISLEADING_REPLIES: &[(Phases, &str, &str, Meaning)] = &[
+const MISLEADING_REPLIES: &[(SessionPhases, &str, &str, ActualMeaning)] = &[
     // Replies of GoDaddy and QQ.
     (All, "550 ", "too many recipients this hour", Throttled),
     (All, "550 ", "ip frequency limited", Throttled),
@@ -143,7 +144,11 @@ const BAD_SENDER: EnhancedCode = EnhancedCode::new(5, 1, 7);
 /// 2. Corrects the status by the wording: known misleading replies, blocks, throttling, and too many recipients.
 /// 3. Widens the scope if the reply blames the sender's domain.
 /// 4. Makes sure that a status which suppresses an address really concerns this recipient.
-pub(crate) fn judge(phase: ClientPhase, reply: &ServerReply, is_for_one: bool) -> Judgement {
+pub(crate) fn classify_refusal(
+    phase: ClientPhase,
+    reply: &ServerReply,
+    is_for_one: bool,
+) -> ClassifiedRefusal {
     let reply = &*without_footer(reply);
     let text = plain_text(reply);
     let topics = Topics::of(&text);
@@ -154,7 +159,7 @@ pub(crate) fn judge(phase: ClientPhase, reply: &ServerReply, is_for_one: bool) -
 
     let status = status_by_codes(reply);
     let cause = failed_check(status, &topics, is_block);
-    let mut judgement = Judgement {
+    let mut judgement = ClassifiedRefusal {
         status,
         scope: narrowest_scope(phase),
         is_throttled: false,
@@ -199,7 +204,7 @@ pub(crate) fn judge(phase: ClientPhase, reply: &ServerReply, is_for_one: bool) -
     judgement
 }
 
-impl Judgement {
+impl ClassifiedRefusal {
     const fn throttle(&mut self) {
         self.status.class = 4;
         self.scope = Scope::ServerAddress;
@@ -235,9 +240,9 @@ fn has_address(text: &str, address: &str) -> bool {
     })
 }
 
-/// Whether a reply means that the site is throttling this server.
+/// Whether a reply means that the receiving site is throttling this server.
 pub(crate) fn is_throttled(phase: ClientPhase, reply: &ServerReply) -> bool {
-    judge(phase, reply, false).is_throttled
+    classify_refusal(phase, reply, false).is_throttled
 }
 
 /// Whether a throttling reply asks for the longest pause right away. Yahoo asks for two hours with its own code TSS04.
@@ -257,7 +262,7 @@ const fn narrowest_scope(phase: ClientPhase) -> Scope {
     }
 }
 
-/// Whether the server wants less mail from this server as a whole, and not just less of one kind.
+/// Whether a reply asks us to slow down all our mail, and not just the mail of one sender or to one recipient.
 fn asks_for_less_mail(phase: ClientPhase, reply: &ServerReply, topics: &Topics) -> bool {
     use Topic::{
         ClientAddress, ClientLimit, Content, Dkim, Dmarc, PerSession, ProvenDomain, Rate, Recipient, Sender,
@@ -287,8 +292,8 @@ fn asks_for_less_mail(phase: ClientPhase, reply: &ServerReply, topics: &Topics) 
         return true;
     }
 
-    // The reply does not say whose mail is too much. It still counts as throttling if it names a client limit, or a rate together
-    // with 421, which ends the whole session.
+    // The reply does not say whether it limits our IP address, a sender or a recipient. It still counts as throttling of this
+    // server if it mentions a limit for each client, or mentions a rate and has the code 421, which ends the whole session.
     let limits_client = reply.code < 500 && topics.has(ClientLimit);
     let ends_session = reply.code == 421 && topics.has(Rate);
     (limits_client || ends_session) && !topics.has(Sender)
@@ -406,8 +411,8 @@ fn is_session_limit(text: &str) -> bool {
     is_limit && (text.contains("session") || text.contains("connection"))
 }
 
-/// The phrases that this program recognises in a refusal. Together with the reply's codes they are classified like the whole reply,
-/// so they can replace a text that must not be kept.
+/// Extracts the phrases of an SMTP refusal on which its classification depends. A reply that consists only of its codes and these
+/// phrases is classified like the original, so the phrases can be stored instead of a text that may quote a secret link.
 pub(crate) fn recognised_phrases(reply: &ServerReply) -> Vec<&'static str> {
     if reply.is_positive() {
         return Vec::new();
@@ -493,7 +498,7 @@ fn without_quoted_names(text: &str) -> String {
     }
 }
 
-impl Phases {
+impl SessionPhases {
     const fn include(self, phase: ClientPhase) -> bool {
         use ClientPhase::{Data, EndOfText, Recipient, Text};
 

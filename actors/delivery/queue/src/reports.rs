@@ -36,7 +36,7 @@ use store::{
 use supervision::{Actor, ActorError, Context, Timer};
 
 use crate::{
-    generated::{postmaster, write_signed_message},
+    generated::{find_signing_postmaster, write_signed_message},
     remote::{pool::ConnectionPool, target::TLS_OPTIONAL_FIELD},
 };
 
@@ -56,8 +56,8 @@ pub trait ReportKind: Clone + Send + Sync + 'static {
     const TOPIC: ReportTopic;
     /// The store table that holds the counts for each day and domain.
     const TABLE: Table<String, Self::Counts>;
-    /// The maximum number of domains that may get their first counts of the day in one save. The counts of further domains are
-    /// dropped.
+    /// The maximum number of new daily records, one for each domain, that a single save of the statistics may create. The counts of
+    /// further domains are dropped.
     const MAX_NEW: usize = usize::MAX;
     /// The statistics about one domain on one day.
     type Counts: Record + Default + Send + Sync + 'static;
@@ -117,7 +117,11 @@ impl<K: ReportKind> Actor for DailyReporter<K> {
 
     async fn handle(ctx: &Context<Msg>, Msg::Work: Msg, state: &mut State<K>) -> Result<(), ActorError> {
         let config = ctx.settings().shared_of::<Config>();
-        if let Err(error) = state.args.work(&config, &ctx.path()).await {
+        if let Err(error) = state
+            .args
+            .save_counts_and_send_reports(&config, &ctx.path())
+            .await
+        {
             tracing::warn!(target: "angarium::outbound", topic = ?K::TOPIC, why = %error, "cannot make reports");
         }
         state.timer = ctx.after(WORK_INTERVAL, Msg::Work);
@@ -131,15 +135,15 @@ fn daily_record_name(day: u64, domain: &str) -> String {
 }
 
 impl<K: ReportKind> Args<K> {
-    async fn work(&self, config: &Config, actor: &str) -> Result<(), Problem> {
+    async fn save_counts_and_send_reports(&self, config: &Config, actor: &str) -> Result<(), Problem> {
         self.save(self.node.clock.steady().as_secs() / SECONDS_PER_DAY)
             .await?;
         if !self.node.is_leading() {
             return Ok(());
         }
 
-        // Use the earlier clock reading: a report that is sent before its day has ended would be followed by a second report with
-        // the same id.
+        // Use the earlier of the system time and the steady time (which ignores clock jumps): a report that is sent before its day
+        // has ended would be followed by a second report with the same id.
         let now = self.node.clock.earliest();
         let read = |store: &Store| all_saved(&store.snapshot(), &K::TABLE, SYSTEM_TENANT, None, MAX_REPORTS);
         for (name, counts) in self.node.try_read(read).await?.rows {
@@ -196,7 +200,7 @@ impl<K: ReportKind> Args<K> {
         counts: &K::Counts,
     ) -> Result<(), Problem> {
         let host = &config.server.hostname;
-        let (from, keys) = postmaster(&self.node, &self.directory, host).await?;
+        let (from, keys) = find_signing_postmaster(&self.node, &self.directory, host).await?;
         let report = ReportHeader {
             domain,
             submitter: host,

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use crate::time::{MAX_CLOCK_OFFSET, QueueTime};
 
-/// The due index is read at least this often, because notifications about new mail may be lost.
+/// The queues read the store's index of due recipients at least this often, because notifications about new mail may be lost.
 pub(crate) const READ_INTERVAL: Duration = Duration::from_secs(30);
 
 /// While the store's master key is locked, the queue checks this often whether encrypted mail can be read again.
@@ -35,11 +35,11 @@ pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(24 * 60 * 60);
 pub(crate) const RETRY_JITTER: f64 = 0.1;
 
 /// How many recipients of a queue are checked for a due time that a wrong clock has set.
-const MAX_EXAMINED: usize = 10_000;
+const MAX_EXAMINED_RECIPIENTS: usize = 10_000;
 
 /// In a cluster, messages whose id is younger than this (or in the future) are checked for a wrong due time, because a node's clock
 /// may have jumped while they arrived.
-const EXAMINED_AGE: Duration = Duration::from_secs(10 * 60);
+const MAX_EXAMINED_MESSAGE_AGE: Duration = Duration::from_secs(10 * 60);
 
 /// Builds a cursor over a domain's due index from `since` onwards, for the mail that any current member of the cluster has
 /// accepted. The mail of former members is found when the scheduler reads the index.
@@ -124,7 +124,8 @@ pub(crate) fn read_due(
     )
 }
 
-/// Like [`read_due`], but in a snapshot that the caller reuses for many queues.
+/// Reads up to `limit` due recipients of a queue as [`read_due`] does, but from a snapshot of the store that the caller reuses for
+/// many queues.
 pub(crate) fn read_due_in(
     view: &View,
     is_replica: bool,
@@ -184,15 +185,22 @@ impl DueSearch<'_> {
             return Ok(page);
         };
 
-        // A recipient that is due after the horizon (the longest retry interval) was scheduled by its sender, or got its time from
-        // a wrong clock, so check its record. While the clock is behind, any later recipient may be due.
+        // No retry is due later than the longest retry interval from now (the horizon). A recipient with a later time was either
+        // scheduled by its sender or got its time from a wrong clock, so its own record must be checked. While the clock is behind,
+        // every recipient with a future time is checked.
         let horizon = if self.time.is_behind() {
             next
         } else {
             now + longest_wait + MAX_CLOCK_OFFSET
         };
-        let far = due_from(self.view, self.tenant, self.queue, horizon, MAX_EXAMINED)?;
-        self.fill(&mut page, far.into_iter().filter(|row| self.is_due(row)));
+        let far = due_from(
+            self.view,
+            self.tenant,
+            self.queue,
+            horizon,
+            MAX_EXAMINED_RECIPIENTS,
+        )?;
+        self.fill_page(&mut page, far.into_iter().filter(|row| self.is_due(row)));
 
         // In a cluster, new mail seems to be due later if a node whose clock had jumped ahead accepted it. Check the records of
         // such mail too.
@@ -202,11 +210,12 @@ impl DueSearch<'_> {
                 self.tenant,
                 self.queue,
                 now + MAX_CLOCK_OFFSET,
-                MAX_EXAMINED,
+                MAX_EXAMINED_RECIPIENTS,
             )?;
-            let is_new =
-                |row: &DueRow| row.due < horizon && row.message.id().timestamp() + EXAMINED_AGE > now;
-            self.fill(
+            let is_new = |row: &DueRow| {
+                row.due < horizon && row.message.id().timestamp() + MAX_EXAMINED_MESSAGE_AGE > now
+            };
+            self.fill_page(
                 &mut page,
                 later.into_iter().filter(|row| is_new(row) && self.is_due(row)),
             );
@@ -223,7 +232,7 @@ impl DueSearch<'_> {
             self.tenant,
             self.queue,
             now,
-            self.limit.max(MAX_EXAMINED),
+            self.limit.max(MAX_EXAMINED_RECIPIENTS),
         )?;
 
         let mut page = DuePage {
@@ -236,7 +245,7 @@ impl DueSearch<'_> {
         }
 
         let rows = seemingly_due.rows.into_iter();
-        self.fill(
+        self.fill_page(
             &mut page,
             rows.filter(|row| row.due <= self.time.earliest() || self.is_due(row)),
         );
@@ -245,7 +254,7 @@ impl DueSearch<'_> {
     }
 
     /// Adds rows to a page up to the limit, and notes in the page whether rows were left over.
-    fn fill(&self, page: &mut DuePage, mut rows: impl Iterator<Item = DueRow>) {
+    fn fill_page(&self, page: &mut DuePage, mut rows: impl Iterator<Item = DueRow>) {
         let room = self.limit.saturating_sub(page.rows.len());
         page.rows.extend(rows.by_ref().take(room));
         page.more |= rows.next().is_some();

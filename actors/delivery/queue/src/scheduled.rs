@@ -44,18 +44,18 @@ use crate::{
     generated::write_signed_message,
 };
 
-/// The reason kind that marks mail as held because of an [`Obstacle`]. Submitted mail is never held with this kind for another
-/// reason.
+/// The category of the hold reason for scheduled mail that may no longer be sent (see [`Obstacle`]). No other hold of submitted
+/// mail has this category, so the category identifies such holds.
 const HOLD_KIND: ReasonKind = ReasonKind::Refused;
 
 /// How long the store remembers that a sender was notified of held mail. The other recipients of the message become due long before
 /// that.
 const NOTICE_RECORD_LIFETIME: Duration = Duration::from_hours(30 * 24);
 
-/// The check is repeated up to `LAG_CHECKS` times, `LAG_PAUSE` apart, while the in-memory directory has not yet seen that the
-/// sender's account was resumed.
-const LAG_CHECKS: u32 = 20;
-const LAG_PAUSE: Duration = Duration::from_millis(100);
+/// The check whether scheduled mail may still be sent is repeated up to `MAX_DIRECTORY_LAG_CHECKS` times, `DIRECTORY_LAG_PAUSE`
+/// apart, while the in-memory directory has not yet seen that the sender's account was resumed.
+const MAX_DIRECTORY_LAG_CHECKS: u32 = 20;
+const DIRECTORY_LAG_PAUSE: Duration = Duration::from_millis(100);
 
 /// The reason why scheduled mail must not be sent any more.
 #[derive(Debug)]
@@ -63,7 +63,8 @@ enum Obstacle {
     Credential(Ended),
     /// The sender may no longer send from this address.
     Author(EmailAddress),
-    /// The mail is from the address of a connected account, and the organisation has turned off sending through providers.
+    /// The mail is from the address of a connected (external) account, and the organisation has turned off sending through
+    /// providers.
     ProviderTurnedOff,
     /// The mail is from a masked address, and the organisation has turned off masked addresses.
     MasksTurnedOff,
@@ -118,12 +119,12 @@ impl StoppedMail {
         // The in-memory directory lags behind the store, and may not yet know a new token or that the sender was resumed. Check
         // again before stopping the mail.
         directory.catch_up().await?;
-        for _ in 0..LAG_CHECKS {
+        for _ in 0..MAX_DIRECTORY_LAG_CHECKS {
             let stopped = check().await?;
             match stopped.as_ref().map(|stopped| &stopped.obstacle) {
                 Some(Obstacle::Credential(Ended::NotLoaded)) => break,
                 Some(Obstacle::Credential(Ended::AccountSuspended | Ended::AccountDeleted)) => {
-                    sleep(LAG_PAUSE).await;
+                    sleep(DIRECTORY_LAG_PAUSE).await;
                 }
                 _ => return Ok(stopped),
             }
@@ -163,8 +164,8 @@ impl StoppedMail {
         let header = read_header(store, view, tenant, message, &spooled)?;
         let name = made::scheduled_mail(sender, message);
         let credential = saved(view, &PROVENANCES, tenant, &name)?.map(|record| record.credential);
-        // Use the earlier clock reading. Mail that fails this check is not retried, so a clock that is ahead must not make its
-        // credential seem expired.
+        // Use the earlier of the system time and the steady time (which ignores clock jumps). Mail that fails this check is not
+        // retried, so a clock that is ahead must not make its credential seem expired.
         let checked = credential.as_ref().map_or(Ok(()), |credential| {
             directory.check_credential(credential, Purpose::Deferred, node.clock.earliest())
         });
@@ -452,8 +453,8 @@ fn may_send_as(
     let is_granted =
         |address| directory.may_send_as(sender, address) || directory.tolerates_sender(sender, address);
 
-    // A delegate's reply is sent from a masked address of the account that the delegate acts for, so the right to send as the
-    // mask's owner is enough.
+    // A delegate's reply is sent from a masked address of the account that the delegate acts for, so the right to send as that
+    // account is enough.
     if let Some(tenant) = directory.tenant_of_mask(address) {
         let owner = masks::owner(view, tenant, address)?;
         let owner_address = owner.and_then(|owner| directory.address(owner));

@@ -209,7 +209,8 @@ impl State {
 
         self.args.starts.add(domain, due.clone());
         queue.start();
-        // Wake the queue as well: it may have started concurrently and taken its start cursor before `due` was added.
+        // Wake the queue as well: it may have started concurrently, and fetched the position at which it begins to read before
+        // `due` was added to that position.
         let _ = queue.cast(remote::Msg::Wake(Some(due)));
         // On a node that has just become the leader, the supervisor of the queues may start after the scheduler. Then no queue runs
         // yet, and the caller must retry.
@@ -263,7 +264,7 @@ impl State {
 
         let room = MAX_PAUSES.saturating_sub(self.pauses.len());
         for (domain, until) in found.paused.into_iter().take(room) {
-            // Keep a pause that a notification has announced, because the notification is newer than this read.
+            // If a notification has already told us until when the domain is paused, keep that time: it is newer than this read.
             self.pauses.entry(domain).or_insert(until);
         }
 

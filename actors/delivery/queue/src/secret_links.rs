@@ -1,5 +1,5 @@
-//! Keeps secret links, such as password reset links, out of the recorded replies of other servers. Replies go into trails, the log,
-//! alerts and events, whose readers may have fewer rights than a link gives.
+//! Keeps secret links, such as password reset links, out of the recorded replies of other servers. Replies go into trails (delivery
+//! histories), the log, alerts and events, whose readers may have fewer rights than a link gives.
 //!
 //! Spam filters quote the links that they dislike, and cut, wrap, encode or defang them, so no search finds every quotation.
 //! Therefore no reply text at all is kept for a message with a secret link, and its connection carries no further mail. Any other
@@ -17,10 +17,10 @@ use store::{
 use crate::replies::recognised_phrases;
 
 /// The placeholder that replaces the text of an SMTP reply that may quote a secret link.
-pub(crate) const NOT_SHOWN: &str = "(text not shown: it may quote a secret link)";
+pub(crate) const REDACTED_REPLY_TEXT: &str = "(text not shown: it may quote a secret link)";
 
 /// The text before the secret code in links that open an account, a calendar or a file, both in plain and in percent-encoded form.
-const LINK_MARKS: [&str; 8] = [
+const SECRET_LINK_PREFIXES: [&str; 8] = [
     "/dav/public/",
     "%2fdav%2fpublic%2f",
     "account#reset=",
@@ -31,10 +31,10 @@ const LINK_MARKS: [&str; 8] = [
     "account%23invitation%3d",
 ];
 
-/// Whether this server has written a secret link into a message. Returns `true` if the message's trail cannot be read. Does
-/// blocking reads of the store.
+/// Whether this server has written a secret link into a message. Returns `true` if the message's trail (delivery history) cannot be
+/// read. Does blocking reads of the store.
 pub(crate) fn has_secret_link(view: &View, tenant: TenantId, id: MessageId, message: &SpoolMessage) -> bool {
-    // Messages with secret links always have the null return path, so other mail needs no read of its trail.
+    // Messages with secret links always have the null return path, so other mail needs no read of its trail (delivery history).
     if message.reverse_path != ReversePath::Null {
         return false;
     }
@@ -55,7 +55,7 @@ pub(crate) fn quotes_link(text: &str) -> bool {
     }
 
     let text = text.to_ascii_lowercase();
-    LINK_MARKS.iter().any(|mark| text.contains(mark)) || quotes_moderator_link(&text)
+    SECRET_LINK_PREFIXES.iter().any(|mark| text.contains(mark)) || quotes_moderator_link(&text)
 }
 
 /// Whether a text contains a moderation link, whose path is `/list/ADDRESS/TOKEN/MESSAGE`. A moderator may forward the notice with
@@ -99,7 +99,7 @@ pub(crate) fn without_text(reply: &ServerReply) -> ServerReply {
 
     let mut words = Vec::from_iter(status.as_deref());
     words.extend(recognised_phrases(reply));
-    words.push(NOT_SHOWN);
+    words.push(REDACTED_REPLY_TEXT);
     reply.with_text(&words.join(" "))
 }
 

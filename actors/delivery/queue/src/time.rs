@@ -22,8 +22,8 @@ use store::record::spool::{SpoolMessage, SpoolRecipient};
 /// The most by which the clock of another cluster node may be ahead of ours. A node that is further ahead accepts no mail.
 pub(crate) const MAX_CLOCK_OFFSET: Duration = Duration::from_secs(60);
 
-/// If the system time and the steady time differ by at most this much, they count as equal. The two clocks cannot be read at
-/// exactly the same instant.
+/// If the system time and the steady time (which ignores jumps of the clock) differ by at most this much, they count as equal. The
+/// two clocks cannot be read at exactly the same instant.
 const CLOCK_READ_TOLERANCE: Duration = Duration::from_secs(1);
 
 /// A running queue bounces mail within this time after its expiry, because no retry interval and no pause lasts much longer than a
@@ -41,7 +41,7 @@ pub struct QueueTime {
 }
 
 impl QueueTime {
-    /// Reads the current system time and steady time from `clock`.
+    /// Reads the current system time and steady time (which ignores clock jumps) from `clock`.
     #[must_use]
     pub fn of(clock: &Clock) -> Self {
         let mut time = Self::new(clock.timestamp(), clock.steady());
@@ -53,7 +53,7 @@ impl QueueTime {
         time
     }
 
-    /// Creates a reading from a given system time and steady time.
+    /// Creates a reading from a given system time and steady time (which ignores clock jumps).
     #[must_use]
     pub const fn new(system: Timestamp, steady: Timestamp) -> Self {
         Self {
@@ -63,7 +63,7 @@ impl QueueTime {
         }
     }
 
-    /// Creates a reading in which the system time and the steady time agree.
+    /// Creates a reading in which the system time and the steady time (which ignores clock jumps) agree.
     #[must_use]
     pub const fn certain(now: Timestamp) -> Self {
         Self::new(now, now)
@@ -81,13 +81,14 @@ impl QueueTime {
         self.steady
     }
 
-    /// The earlier of the system time and the steady time. Use it where acting too early would do harm.
+    /// The earlier of the system time and the steady time (which ignores clock jumps). Use it where acting too early would do harm.
     #[must_use]
     pub fn earliest(self) -> Timestamp {
         self.system.min(self.steady)
     }
 
-    /// The later of the system time and the steady time. Use it to date records that must not expire too early.
+    /// The later of the system time and the steady time (which ignores clock jumps). Use it to date records that must not expire
+    /// too early.
     #[must_use]
     pub fn latest(self) -> Timestamp {
         self.system.max(self.steady)
@@ -99,7 +100,7 @@ impl QueueTime {
         self.system > self.steady
     }
 
-    /// Whether the system clock has fallen behind the steady time.
+    /// Whether the system clock has fallen behind the steady time (which ignores clock jumps).
     #[must_use]
     pub fn is_behind(self) -> bool {
         self.system < self.steady

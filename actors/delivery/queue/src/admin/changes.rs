@@ -32,17 +32,18 @@ use supervision::Tasks;
 use super::selection::{Filter, QueuedMessage, Selection, SelectionReader};
 use crate::{
     attempt::{DueRecipient, Failure, crash_subject, truncate_for_record},
-    bounce::Settler,
+    bounce::ResultCommandBuilder,
     time::QueueTime,
 };
 
-/// The actor path that a message's trail shows for a change by an administrator.
-const ACTOR: &str = "/shell";
+/// The actor that a message's delivery history names as the origin of a change by an administrator.
+const TRAIL_ACTOR_PATH: &str = "/shell";
 
 /// How many messages are read and changed concurrently.
 const BATCH_SIZE: usize = 256;
 
-/// The maximum number of remarks in the answer of a command. Further remarks are only counted.
+/// The maximum number of remarks (about recipients that could not be changed) that a queue command prints. Further remarks are only
+/// counted.
 const MAX_NOTES: usize = 20;
 
 /// The change that a queue command makes to each selected recipient.
@@ -117,7 +118,12 @@ fn is_notice(message: &SpoolMessage) -> bool {
 
 impl Action {
     /// Whether this action applies to a recipient in its current state. Other selected recipients are skipped.
-    fn concerns(&self, context: &AdminContext, queued: &QueuedMessage, recipient: &SpoolRecipient) -> bool {
+    fn applies_to_recipient(
+        &self,
+        context: &AdminContext,
+        queued: &QueuedMessage,
+        recipient: &SpoolRecipient,
+    ) -> bool {
         let time = QueueTime::of(&context.clock);
         let is_scheduled = scheduled_time(queued, recipient, time).is_some();
         let waits = match recipient.state {
@@ -132,8 +138,8 @@ impl Action {
         match self {
             // A webhook event cannot be rerouted or bounced: it has no other destination, and no sender.
             Self::Reroute(_) | Self::Bounce if matches!(recipient.route, Route::Webhook(_)) => false,
-            // An archive copy must not be bounced or deleted along with its message. Only an operator can delete the copy, after
-            // holding it.
+            // The copy for the mail archive is a recipient too, and must not be bounced or deleted along with the other recipients.
+            // Only an operator can delete the copy, after holding it.
             Self::Bounce | Self::Delete if matches!(recipient.route, Route::Archive(_)) => {
                 matches!(self, Self::Delete) && is_held && context.store.tenant().is_none()
             }
@@ -142,10 +148,11 @@ impl Action {
             Self::Hold => !is_held,
             Self::Release => waits || is_held,
             Self::Retry => waits && !is_scheduled,
-            // Only the provider may send mail from the address of a connected account.
+            // Mail from the address of a connected (external) account is never rerouted, because only that account's provider may
+            // send it.
             Self::Reroute(_) if directory::provider_senders::leads_to_provider(&recipient.route) => false,
-            // Notices are never rerouted: whoever chooses the next server can read the message, and a link in it may reset a
-            // password.
+            // This server's own notices, such as recovery mail, are never rerouted: whoever chooses the next server can read the
+            // message, and a link in it may reset a password.
             Self::Reroute(_) if is_notice(&queued.message) => false,
             Self::Reroute(to) => recipient.route.remote_domain().is_some_and(|domain| domain != to),
             Self::Bounce | Self::Delete => true,
@@ -188,16 +195,16 @@ async fn change_selected_mail(
     mut selection: Selection,
     action: Action,
 ) -> Result<Changed, Problem> {
-    if selection.is_everything() {
+    if selection.selects_all_mail() {
         return Err(Problem::usage(
             "which messages? Name their ids or a filter; --older-than 0s is for all",
         ));
     }
 
-    selection.name_tenant(context).await?;
-    let undo = format!("queue release{}", selection.when_held());
+    selection.add_caller_tenant(context).await?;
+    let undo = format!("queue release{}", selection.arguments_for_undoing_hold());
     if matches!(action, Action::Release) {
-        selection.spare_quarantine();
+        selection.exclude_quarantine();
     }
 
     let reader = selection.reader(context).await?;
@@ -205,7 +212,7 @@ async fn change_selected_mail(
     let mut recipients = 0;
     let work = QueueChange::new(context, call, action.clone());
     let mut counting = reader.clone();
-    while let Some(part) = work.part(&mut counting).await? {
+    while let Some(part) = work.read_next_batch(&mut counting).await? {
         messages += part.len();
         recipients += part.iter().map(|queued| queued.recipients.len()).sum::<usize>();
         if !call.output.progress("messages found", messages as u64, None) {
@@ -230,8 +237,8 @@ async fn change_selected_mail(
     change.make(context, work.run(reader, messages)).await
 }
 
-/// Holds the queued mail that an account has submitted, as a part of another operation. Returns the number of messages. A dry run
-/// only counts them.
+/// Puts on hold the queued mail that an account has submitted. Other administrative commands call this as one of their steps.
+/// Returns the number of messages. A dry run only counts them.
 ///
 /// # Errors
 /// Fails if the store cannot be read or written.
@@ -244,7 +251,7 @@ pub async fn hold_submitted(
     let work = QueueChange::new(context, call, Action::Hold);
     let mut counting = reader.clone();
     let mut messages = 0;
-    while let Some(part) = work.part(&mut counting).await? {
+    while let Some(part) = work.read_next_batch(&mut counting).await? {
         messages += part.len();
     }
 
@@ -254,7 +261,7 @@ pub async fn hold_submitted(
     Ok(messages)
 }
 
-/// Deletes all recipients in the queue of one domain or webhook, as a part of another operation.
+/// Deletes all recipients in the queue of one domain or webhook. Other administrative commands call this as one of their steps.
 pub(crate) async fn delete_queue(
     context: &AdminContext,
     call: &Call,
@@ -287,8 +294,11 @@ impl QueueChange {
 
     /// Reads the next batch of messages, each with the recipients to which the action applies. A batch can be empty although more
     /// batches follow. Returns `None` at the end.
-    async fn part(&self, reader: &mut SelectionReader) -> Result<Option<Vec<QueuedMessage>>, Problem> {
-        let Some(mut part) = reader.part(BATCH_SIZE).await? else {
+    async fn read_next_batch(
+        &self,
+        reader: &mut SelectionReader,
+    ) -> Result<Option<Vec<QueuedMessage>>, Problem> {
+        let Some(mut part) = reader.read_next_batch(BATCH_SIZE).await? else {
             return Ok(None);
         };
         let action = &self.action;
@@ -302,7 +312,7 @@ impl QueueChange {
         };
         part.retain_mut(|queued| {
             queued.retain(|queued, recipient| {
-                may_change(recipient) && action.concerns(context, queued, recipient)
+                may_change(recipient) && action.applies_to_recipient(context, queued, recipient)
             })
         });
         Ok(Some(part))
@@ -312,7 +322,7 @@ impl QueueChange {
         let mut done = 0;
         let mut notes = Vec::new();
         let mut paused = HashSet::new();
-        while let Some(part) = self.part(&mut reader).await? {
+        while let Some(part) = self.read_next_batch(&mut reader).await? {
             done += part.len();
             let mut steps = Tasks::nested();
             for queued in part {
@@ -320,8 +330,9 @@ impl QueueChange {
                     let Some(domain) = recipient.route.remote_domain() else {
                         continue;
                     };
-                    // A retry also ends the domain's pause for a recipient that was due only after the pause, because that
-                    // recipient is due now.
+                    // Decide whether to end the pause of the recipient's domain (the backoff after its servers were unreachable). A
+                    // retry ends the pause even for a recipient that was due only after the pause, because that recipient is due
+                    // now.
                     let ends_pause = match self.action {
                         Action::Retry => queued.pauses.iter().any(|(paused, _)| paused == domain),
                         _ => queued.pause(recipient).is_some(),
@@ -349,9 +360,9 @@ impl QueueChange {
         }
 
         if matches!(self.action, Action::Release | Action::Retry) {
-            // End the pauses only after all recipients are changed, so that the deliveries find all of the mail due.
+            // Resume the paused domains only after all recipients are changed, so that the deliveries find all of the mail due.
             for (tenant, domain) in paused {
-                resume(&self.context, tenant, domain).await?;
+                end_domain_pause(&self.context, tenant, domain).await?;
             }
         }
 
@@ -372,7 +383,7 @@ impl QueueChange {
                 matches!(&recipient.state, RecipientState::Held { why, .. } if why.kind == ReasonKind::Crashed)
             });
             if has_crashed {
-                super::other_nodes::forgive(&self.context, queued.id).await;
+                super::other_nodes::reset_crash_counts(&self.context, queued.id).await;
             }
         }
 
@@ -432,7 +443,7 @@ impl QueueChange {
                     message: queued.id,
                     recipients: vec![number],
                     why: why.text,
-                    actor: ACTOR.to_owned(),
+                    actor: TRAIL_ACTOR_PATH.to_owned(),
                 })));
             }
             (Action::Bounce, _) => return self.bounce(queued, number, recipient).await.map(Some),
@@ -461,7 +472,7 @@ impl QueueChange {
             attempt: recipient.attempts.saturating_add(1),
             settlement,
             route,
-            actor: ACTOR.to_owned(),
+            actor: TRAIL_ACTOR_PATH.to_owned(),
             accept: None,
         })))
     }
@@ -478,12 +489,12 @@ impl QueueChange {
         }
         let failure = Failure::explained(ReasonKind::Operator, EnhancedCode::new(5, 0, 0), text);
 
-        let settler = Settler {
+        let builder = ResultCommandBuilder {
             node: &self.context,
             directory: self.context.service::<Directory>()?,
             config: &self.context.config(),
             tenant: queued.tenant,
-            actor: ACTOR,
+            actor: TRAIL_ACTOR_PATH,
         };
         let due = DueRecipient {
             message: queued.id,
@@ -491,7 +502,7 @@ impl QueueChange {
         };
         let attempt = recipient.attempts.saturating_add(1);
         Ok(Command::Settle(
-            settler.settle_failure(due, attempt, &failure).await,
+            builder.build_failure_command(due, attempt, &failure).await,
         ))
     }
 }
@@ -530,9 +541,11 @@ fn reroute_via(route: &Route, to: &DomainName) -> Route {
     }
 }
 
-/// Ends the pause of a domain by replacing it with a retry mark. The mark makes the next delivery also end the site's pause, for
-/// all domains of the site. Only a delivery knows the site, and it runs on the node that has the site's pause in memory.
-pub(super) async fn resume(
+/// Resumes delivery to a paused domain. The pause record is not deleted, but replaced by an expired pause with zero failures, which
+/// tells the next delivery that an administrator wants a retry. That delivery then also ends the pause of the receiving site (the
+/// provider's mail servers, which many domains may share). Only a delivery knows the site, and it runs on the node that has the
+/// site's pause in memory.
+pub(super) async fn end_domain_pause(
     context: &AdminContext,
     tenant: TenantId,
     domain: DomainName,
@@ -558,7 +571,8 @@ pub(crate) fn format_count(count: usize, one: &str) -> String {
     }
 }
 
-/// The text that a message's trail shows for an administrator's action, cut to the length that a record can hold.
+/// The text that a message's trail (delivery history) shows for an administrator's action, cut to the length that a record can
+/// hold.
 fn trail_entry(action: &Action, call: &Call) -> String {
     let done = match action {
         Action::Hold => "held",

@@ -26,10 +26,10 @@ use supervision::{Actor as _, Row};
 use crate::remote::RemoteQueue;
 
 /// The default and the maximum number of domains in the answer of `queue domains`.
-const DEFAULT_LIMIT: u64 = 100;
-const MAX_LIMIT: u64 = 10_000;
+const DEFAULT_LISTED_DOMAINS: u64 = 100;
+const MAX_LISTED_DOMAINS: u64 = 10_000;
 /// Counting the waiting recipients of a domain stops at this number.
-const MAX_COUNTED: usize = 1000;
+const MAX_COUNTED_RECIPIENTS: usize = 1000;
 
 /// List the domains of other servers to which mail waits, and why
 #[derive(Deserialize, JsonSchema)]
@@ -69,7 +69,10 @@ impl Operation for QueueDomains {
     type Answer = Page<QueueDomain>;
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
-        let limit = self.limit.unwrap_or(DEFAULT_LIMIT).clamp(1, MAX_LIMIT) as usize;
+        let limit = self
+            .limit
+            .unwrap_or(DEFAULT_LISTED_DOMAINS)
+            .clamp(1, MAX_LISTED_DOMAINS) as usize;
         let domains = waiting_domains(context, self.tenant, self.paused, limit).await?;
 
         let mut running: HashMap<String, Row> = HashMap::new();
@@ -94,13 +97,13 @@ impl Operation for QueueDomains {
     }
 }
 
-/// Builds rows for the listing of the supervision tree: one row for each remote queue that has waiting mail, with the reason why
-/// the queue is not running.
+/// Builds rows for the listing of the supervision tree: one row for each remote domain that has waiting mail, with the reason why
+/// the domain's queue actor is not running.
 ///
 /// # Errors
 /// Fails if the store cannot be read.
 pub async fn idle_queues(context: &AdminContext) -> Result<Vec<ActorRow>, Problem> {
-    let domains = waiting_domains(context, None, false, MAX_LIMIT as usize).await?;
+    let domains = waiting_domains(context, None, false, MAX_LISTED_DOMAINS as usize).await?;
     let now = context.clock.timestamp();
     let row = |domain: &WaitingDomain| {
         let next = domain.next();
@@ -113,9 +116,11 @@ pub async fn idle_queues(context: &AdminContext) -> Result<Vec<ActorRow>, Proble
     Ok(domains.iter().map(row).collect())
 }
 
-/// A remote domain that has mail in the due index.
+/// A remote domain that has waiting mail, according to the store's index of recipients by the time of their next attempt (the due
+/// index).
 struct WaitingDomain {
-    /// The tenant's name as it appears in supervision paths. `tenant` has the name for display, if the server has several tenants.
+    /// The tenant's name as it appears in the paths of actors. The field `tenant` has the name for display instead, and only if the
+    /// server has several tenants.
     branch: String,
     tenant: Option<String>,
     domain: DomainName,
@@ -148,7 +153,7 @@ async fn waiting_domains(
                 };
 
                 let pause = spool::pause(&view, tenant, domain)?;
-                // A domain can appear in several partitions of the due index, but is listed only once.
+                // A domain can appear in several partitions of the index of due recipients, but is listed only once.
                 let is_listed = found.iter().skip(first).any(|known| known.domain == *domain);
 
                 if !is_listed && (pause.is_some() || !is_paused) {
@@ -174,7 +179,7 @@ async fn waiting_domains(
 impl WaitingDomain {
     fn count(&mut self, view: &View, tenant: TenantId) -> Result<(), Problem> {
         let queue = Destination::Remote(self.domain.clone());
-        let rows = spool::due_from(view, tenant, &queue, Timestamp::EPOCH, MAX_COUNTED)?;
+        let rows = spool::due_from(view, tenant, &queue, Timestamp::EPOCH, MAX_COUNTED_RECIPIENTS)?;
         self.recipients = rows.len();
         if let Some(first) = rows.iter().min_by_key(|row| row.due) {
             self.due = first.due;

@@ -100,7 +100,8 @@ impl Operation for QueueImport {
                 Command::Accept(accept),
             ])))
             .await?;
-            // Keep the pending blob alive until here: dropping it before the commit would delete the message's chunks.
+            // `blob` guards the stored text of the message, and must live until here: dropping it before the commit would delete
+            // that text.
             drop(blob);
             Ok(Notes::default())
         };

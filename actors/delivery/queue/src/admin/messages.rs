@@ -20,8 +20,8 @@ use super::{
 };
 
 /// The default and the maximum number of messages in the answer of `queue list`.
-const DEFAULT_LIMIT: u64 = 100;
-const MAX_LIMIT: u64 = 100_000;
+const DEFAULT_LISTED_MESSAGES: u64 = 100;
+const MAX_LISTED_MESSAGES: u64 = 100_000;
 /// How many messages are read from the queue, and sent to the client, at a time.
 const BATCH_SIZE: usize = 1000;
 /// `queue why` groups recipients by their reason for waiting, and sends its rows to the client once it has this many groups.
@@ -62,11 +62,17 @@ impl Operation for QueueList {
     type Answer = Page<QueueRow>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
-        let mut left = self.limit.unwrap_or(DEFAULT_LIMIT).clamp(1, MAX_LIMIT) as usize;
+        let mut left = self
+            .limit
+            .unwrap_or(DEFAULT_LISTED_MESSAGES)
+            .clamp(1, MAX_LISTED_MESSAGES) as usize;
         let after = self.after.map(|after| after.0);
         let mut reader = self.filter.reader(context, after).await?;
         loop {
-            let messages = reader.part(left.min(BATCH_SIZE)).await?.unwrap_or_default();
+            let messages = reader
+                .read_next_batch(left.min(BATCH_SIZE))
+                .await?
+                .unwrap_or_default();
             left -= messages.len();
             let now = context.clock.timestamp();
             let rows = messages
@@ -219,10 +225,13 @@ impl Operation for QueueWhy {
         let mut reader = self.selection.reader(context).await?;
         let mut rows = Vec::<QueueRecipient>::new();
         let mut done = 0;
-        while let Some(part) = reader.part(BATCH_SIZE).await? {
+        while let Some(part) = reader.read_next_batch(BATCH_SIZE).await? {
             for queued in part {
                 for row in describe_pending(context, &queued).await? {
-                    match rows.iter_mut().find(|known| known.waits_for_the_same(&row)) {
+                    match rows
+                        .iter_mut()
+                        .find(|known| known.has_same_route_and_reason(&row))
+                    {
                         Some(known) => known.others += 1,
                         None => rows.push(row),
                     }
@@ -239,7 +248,7 @@ impl Operation for QueueWhy {
 }
 
 impl QueueRecipient {
-    fn waits_for_the_same(&self, other: &Self) -> bool {
+    fn has_same_route_and_reason(&self, other: &Self) -> bool {
         (&self.route, self.state, &self.why) == (&other.route, other.state, &other.why)
     }
 }

@@ -12,7 +12,7 @@ use super::queue_state::QueueState;
 use crate::attempt::crash_subject;
 
 const STATE_SERVICE: &str = "local_queue_state";
-const FORGIVE_SERVICE: &str = "forgive_crashes";
+const RESET_CRASHES_SERVICE: &str = "forgive_crashes";
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -34,7 +34,7 @@ pub fn serve(admin: &AdminContext) {
     });
 
     let context = admin.clone();
-    admin.serve(FORGIVE_SERVICE, move |message: MessageId| {
+    admin.serve(RESET_CRASHES_SERVICE, move |message: MessageId| {
         if let Ok(running) = context.running() {
             running.forgive(crash_subject(message));
         }
@@ -43,10 +43,10 @@ pub fn serve(admin: &AdminContext) {
 }
 
 /// Tells the other nodes to reset their counts of the crashes that a message has caused.
-pub(super) async fn forgive(context: &AdminContext, message: MessageId) {
+pub(super) async fn reset_crash_counts(context: &AdminContext, message: MessageId) {
     if context.divides_work() {
         context
-            .ask_others::<()>(FORGIVE_SERVICE, &message, ANSWER_TIMEOUT)
+            .ask_others::<()>(RESET_CRASHES_SERVICE, &message, ANSWER_TIMEOUT)
             .await;
     }
 }
@@ -80,8 +80,8 @@ pub(super) async fn local_state(
     }
 }
 
-/// The number and name of the node that delivers a message. Returns `None` if nodes do not divide the work, or no node is
-/// responsible for the message's partition.
+/// The number and name of the node that delivers a message. Returns `None` if nodes do not divide the work, or if the message is in
+/// no node's share of the work.
 fn delivering_node(context: &AdminContext, message: MessageId) -> Option<(NodeId, String)> {
     if !context.divides_work() {
         return None;

@@ -59,7 +59,8 @@ impl QueueState {
         }
     }
 
-    /// Adds the name of the queue's node to the texts, because commands about actors must be run on that node.
+    /// Adds the name of the queue's cluster node to the explanation and the advice, because commands about actors must be run on
+    /// that node.
     pub(super) fn on_node(self, name: &str) -> Self {
         match self {
             Self::Stopped { reason, advice } => Self::Stopped {
@@ -102,7 +103,8 @@ impl QueueState {
             _ => return Self::down(&queue),
         }
 
-        // A queue that is busy or has just restarted does not answer the inspection. The counts then default to zero.
+        // A queue actor that is busy or has just restarted does not answer the request for its state. Its counts of deliveries and
+        // waiting recipients then default to zero.
         let state = running.inspect(&queue).await.unwrap_or_default();
         let count = |name: &str| state.value(name).and_then(Value::as_u64).unwrap_or(0);
         Self::Running {
@@ -128,7 +130,7 @@ impl QueueState {
             }
         }
 
-        // No answer is normal here, because a remote queue runs only while it has mail to send.
+        // It is normal that the queue actor does not answer, because a remote queue runs only while it has mail to send.
         let state = running.inspect(&queue).await.unwrap_or_default();
         let id = message.to_string();
         let delivering = state.value("delivering").and_then(Value::as_array);

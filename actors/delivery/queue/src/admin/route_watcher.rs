@@ -1,4 +1,5 @@
-//! Retries waiting mail immediately when its route has changed (by a reload or across a restart), or when an edge has reconnected.
+//! Retries waiting mail immediately when its route has changed (by a reload or across a restart), or when an edge (a rented server
+//! that lends us its public IP address) has reconnected.
 //!
 //! Supervised by `/` (permanent); in a cluster the actor runs on the leader. Nothing is lost when it dies, because the checksums of
 //! the routes are saved only after the mail was made due.
@@ -32,19 +33,19 @@ use supervision::{Actor, ActorError, Context, Settings, Tasks};
 use tokio::time::sleep;
 
 use super::{
-    changes::resume,
+    changes::end_domain_pause,
     selection::{Filter, QueuedMessage},
 };
 use crate::{remote::routing, schedule::is_scheduled_by_sender};
 
 /// The key prefix of the route checksums in the table [`TRACKED`]. The checksum and the route's name follow it.
-const PREFIX: &str = "route/";
+const CHECKSUM_KEY_PREFIX: &str = "route/";
 
 /// The pseudo route name for the settings that affect all routes. No real route can have this name.
-const OUTBOUND: &str = "[outbound]";
+const OUTBOUND_PSEUDO_ROUTE: &str = "[outbound]";
 
 /// The wait before mail is retried after a change, so that attempts on the old routes can record their failures first.
-const SETTLE_DELAY: Duration = Duration::from_secs(1);
+const RETRY_DELAY_AFTER_CHANGE: Duration = Duration::from_secs(1);
 
 /// The wait before the routes are compared again after a store error.
 const STORE_RETRY_DELAY: Duration = Duration::from_secs(30);
@@ -71,10 +72,13 @@ impl Actor for RouteWatcher {
     async fn pre_start(ctx: &Context<()>, context: AdminContext) -> Result<State, ActorError> {
         let mut routes = ctx.tasks();
         let config = ctx.settings().shared_of();
-        routes.spawn("routes", follow_routes(context.clone(), config, Cause::Start));
+        routes.spawn(
+            "routes",
+            retry_after_route_change(context.clone(), config, RouteCheckTrigger::Start),
+        );
 
         let mut edges = ctx.tasks();
-        edges.spawn("edges", follow_edges(context.clone()));
+        edges.spawn("edges", retry_after_edge_reconnects(context.clone()));
         Ok(State {
             context,
             routes,
@@ -92,14 +96,14 @@ impl Actor for RouteWatcher {
         let config = ctx.settings().shared_of();
         state.routes.spawn(
             "routes",
-            follow_routes(state.context.clone(), config, Cause::Reload),
+            retry_after_route_change(state.context.clone(), config, RouteCheckTrigger::Reload),
         );
         Ok(())
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Cause {
+enum RouteCheckTrigger {
     Start,
     Reload,
 }
@@ -118,9 +122,9 @@ struct RouteChanges {
     at: Timestamp,
 }
 
-async fn follow_routes(context: AdminContext, config: Arc<Config>, cause: Cause) {
-    if cause == Cause::Reload {
-        sleep(SETTLE_DELAY).await;
+async fn retry_after_route_change(context: AdminContext, config: Arc<Config>, cause: RouteCheckTrigger) {
+    if cause == RouteCheckTrigger::Reload {
+        sleep(RETRY_DELAY_AFTER_CHANGE).await;
     }
 
     let at = context.clock.timestamp();
@@ -130,13 +134,13 @@ async fn follow_routes(context: AdminContext, config: Arc<Config>, cause: Cause)
     }
 }
 
-async fn follow_edges(context: AdminContext) {
+async fn retry_after_edge_reconnects(context: AdminContext) {
     let Ok(mut links) = context.service::<Edges>().map(Edges::follow_links) else {
         return;
     };
 
     while links.changed().await.is_ok() {
-        sleep(SETTLE_DELAY).await;
+        sleep(RETRY_DELAY_AFTER_CHANGE).await;
         let changes = RouteChanges {
             config: context.config(),
             names: BTreeSet::new(),
@@ -153,11 +157,13 @@ async fn follow_edges(context: AdminContext) {
 async fn compare_routes(
     context: &AdminContext,
     config: &Arc<Config>,
-    cause: Cause,
+    cause: RouteCheckTrigger,
     at: Timestamp,
 ) -> Result<(), Problem> {
-    let old = context.read(|store| saved_digests(&store.snapshot())).await?;
-    let new = digests(config);
+    let old = context
+        .read(|store| read_saved_checksums(&store.snapshot()))
+        .await?;
+    let new = route_checksums(config);
     let names = old
         .symmetric_difference(&new)
         .filter_map(|digest| digest.splitn(3, '/').nth(2));
@@ -169,12 +175,12 @@ async fn compare_routes(
     let changes = RouteChanges {
         config: Arc::clone(config),
         names: names.map(str::to_owned).collect(),
-        may_have_new_files: has_files && cause == Cause::Reload,
+        may_have_new_files: has_files && cause == RouteCheckTrigger::Reload,
         has_new_link: false,
         at,
     };
     // At the very first start no checksums are saved, so no route counts as changed.
-    let is_first_start = old.is_empty() && cause == Cause::Start;
+    let is_first_start = old.is_empty() && cause == RouteCheckTrigger::Start;
     if !is_first_start && (changes.may_have_new_files || !changes.names.is_empty()) {
         retry_affected_mail(context, changes).await?;
     }
@@ -190,7 +196,7 @@ async fn compare_routes(
     Ok(())
 }
 
-fn digests(config: &Config) -> BTreeSet<String> {
+fn route_checksums(config: &Config) -> BTreeSet<String> {
     let mut digests = BTreeSet::new();
     for (name, route) in &config.routes {
         // Leave the source addresses out of the checksum: each node has its own, and a change of leader must not look like a
@@ -199,40 +205,46 @@ fn digests(config: &Config) -> BTreeSet<String> {
             sources: Vec::new(),
             ..route.clone()
         };
-        digests.insert(digest(name.as_ref(), &shared));
+        digests.insert(route_checksum(name.as_ref(), &shared));
     }
 
     let general = (config.fallback_route(), config.outbound.ca_file.as_ref());
-    digests.insert(digest(OUTBOUND, &general));
+    digests.insert(route_checksum(OUTBOUND_PSEUDO_ROUTE, &general));
     digests
 }
 
-fn digest(name: &str, settings: &impl std::fmt::Debug) -> String {
+fn route_checksum(name: &str, settings: &impl std::fmt::Debug) -> String {
     format!(
-        "{PREFIX}{:08x}/{name}",
+        "{CHECKSUM_KEY_PREFIX}{:08x}/{name}",
         crc32fast::hash(format!("{settings:?}").as_bytes())
     )
 }
 
-fn saved_digests(view: &View) -> Result<BTreeSet<String>, StoreError> {
-    let names = saved_after(view, &TRACKED, SYSTEM_TENANT, Some(PREFIX)).map(|row| row.map(|(name, _)| name));
+fn read_saved_checksums(view: &View) -> Result<BTreeSet<String>, StoreError> {
+    let names = saved_after(view, &TRACKED, SYSTEM_TENANT, Some(CHECKSUM_KEY_PREFIX))
+        .map(|row| row.map(|(name, _)| name));
     names
-        .take_while(|name| name.as_ref().map_or(true, |name| name.starts_with(PREFIX)))
+        .take_while(|name| {
+            name.as_ref()
+                .map_or(true, |name| name.starts_with(CHECKSUM_KEY_PREFIX))
+        })
         .collect()
 }
 
-/// Makes the recipients that the changes affect due now, and ends the pauses of their domains.
+/// Schedules an immediate retry for the recipients that the route changes affect, and ends the pauses of their domains.
 async fn retry_affected_mail(context: &AdminContext, changes: RouteChanges) -> Result<(), Problem> {
     let mut reader = Filter::default().reader(context, None).await?;
     let mut paused = HashSet::new();
 
-    while let Some(mut part) = reader.part(BATCH_SIZE).await? {
+    while let Some(mut part) = reader.read_next_batch(BATCH_SIZE).await? {
         let directory = context.service::<Directory>()?.snapshot();
         let shared = changes.clone();
         let read = context.node.read(move |store| {
             let view = store.snapshot();
             part.retain_mut(|queued| {
-                queued.retain(|queued, recipient| shared.affect(&view, &directory, queued, recipient))
+                queued.retain(|queued, recipient| {
+                    shared.may_unblock_recipient(&view, &directory, queued, recipient)
+                })
             });
             part
         });
@@ -269,7 +281,7 @@ async fn retry_affected_mail(context: &AdminContext, changes: RouteChanges) -> R
     }
 
     for (tenant, domain) in paused {
-        resume(context, tenant, domain).await?;
+        end_domain_pause(context, tenant, domain).await?;
     }
     Ok(())
 }
@@ -308,8 +320,9 @@ fn make_due(
 }
 
 impl RouteChanges {
-    /// Whether a recipient waits after a failure that these changes may have fixed. Does blocking reads of the store.
-    fn affect(
+    /// Whether a recipient waits after a failure that the changed routes, credentials or edge connections may have fixed. Does
+    /// blocking reads of the store.
+    fn may_unblock_recipient(
         &self,
         view: &View,
         directory: &DirectorySnapshot,
@@ -329,7 +342,7 @@ impl RouteChanges {
         if self.has_new_link {
             return matches!(reason.kind, ReasonKind::Unreachable | ReasonKind::ConnectionLost);
         }
-        if self.names.contains(OUTBOUND)
+        if self.names.contains(OUTBOUND_PSEUDO_ROUTE)
             || (self.may_have_new_files && matches!(reason.kind, ReasonKind::Login | ReasonKind::Tls))
         {
             return true;
@@ -357,8 +370,8 @@ impl RouteChanges {
             }
         }
 
-        // The store records neither a domain's MX hosts nor a message's earlier route. So any change of the default route or of a
-        // route by MX counts, and so does a removed route by sender.
+        // The store records neither a domain's MX hosts nor a message's earlier route. So assume that the recipient is affected if
+        // the default route (`*`) or any `mx:` route has changed, or if any `from:` route was removed.
         self.names.iter().any(|name| {
             name == "*"
                 || name.starts_with("mx:")

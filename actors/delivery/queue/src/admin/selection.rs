@@ -31,7 +31,7 @@ use store::{
 };
 
 /// The maximum number of messages that are scanned to fill one batch of matching messages.
-const MAX_SCANNED: usize = 100_000;
+const MAX_SCANNED_MESSAGES: usize = 100_000;
 /// How many messages are read from the store at once.
 const PAGE_SIZE: usize = 256;
 
@@ -86,7 +86,7 @@ impl Word for Sender {
     }
 }
 
-fn has_identity(address: &EmailAddress, identity: &Identity) -> bool {
+fn matches_identity(address: &EmailAddress, identity: &Identity) -> bool {
     match identity {
         Identity::Address(wanted) => address.lookup_key() == wanted.lookup_key(),
         Identity::Domain(domain) => address.domain().name() == Some(domain),
@@ -101,13 +101,14 @@ impl Filter {
         }
     }
 
-    fn has_message(&self, message: &SpoolMessage, time: QueueTime) -> bool {
+    fn matches_message(&self, message: &SpoolMessage, time: QueueTime) -> bool {
         let is_from = |sender: &Arg<Sender>| match (&message.reverse_path, &sender.0.0) {
-            (ReversePath::Address(address), Some(identity)) => has_identity(address, identity),
+            (ReversePath::Address(address), Some(identity)) => matches_identity(address, identity),
             (ReversePath::Null, None) => true,
             _ => false,
         };
-        // Use the earlier clock reading. `queue delete` selects by age too, so a clock that is ahead must not make mail seem old.
+        // Use the earlier of the system time and the steady time (which ignores clock jumps). `queue delete` selects by age too, so
+        // a clock that is ahead must not make mail seem old.
         let age = time.earliest().since(message.arrived);
 
         self.sender.as_ref().is_none_or(is_from)
@@ -117,17 +118,17 @@ impl Filter {
 
     /// Reduces a message to its matching recipients. Returns `None` if the message or all its recipients do not match.
     fn apply(&self, mut queued: QueuedMessage, time: QueueTime) -> Option<QueuedMessage> {
-        let has_any = self.has_message(&queued.message, time)
-            && queued.retain(|queued, recipient| self.has_recipient(queued, recipient));
+        let has_any = self.matches_message(&queued.message, time)
+            && queued.retain(|queued, recipient| self.matches_recipient(queued, recipient));
         if has_any { Some(queued) } else { None }
     }
 
-    fn has_recipient(&self, queued: &QueuedMessage, recipient: &SpoolRecipient) -> bool {
+    fn matches_recipient(&self, queued: &QueuedMessage, recipient: &SpoolRecipient) -> bool {
         let domain = self.domain.as_ref();
         let identity = self.recipient.as_ref();
         let kind = queued.reason(recipient).map(|reason| reason.kind);
         domain.is_none_or(|domain| recipient.route.remote_domain() == Some(&domain.0))
-            && identity.is_none_or(|identity| has_identity(&recipient.address, &identity.0))
+            && identity.is_none_or(|identity| matches_identity(&recipient.address, &identity.0))
             && self.why.as_ref().is_none_or(|wanted| kind == Some(wanted.0))
             && !(self.spares_quarantine && recipient.is_quarantined())
             && (!self.held || matches!(recipient.state, RecipientState::Held { .. }))
@@ -173,7 +174,7 @@ impl QueuedMessage {
         })
     }
 
-    /// The pause of the recipient's domain, if that pause delays the recipient's next attempt.
+    /// Returns the backoff of the recipient's unreachable domain, if that backoff delays the recipient's next attempt.
     pub(super) fn pause(&self, recipient: &SpoolRecipient) -> Option<&Pause> {
         let (Some(domain), RecipientState::Due(due)) = (recipient.route.remote_domain(), &recipient.state)
         else {
@@ -238,11 +239,11 @@ pub(super) struct SelectionReader {
     context: AdminContext,
     filter: Arc<Filter>,
     tenants: Arc<NamedTenants>,
-    next: Remaining,
+    next: UnreadMessages,
 }
 
 #[derive(Clone)]
-enum Remaining {
+enum UnreadMessages {
     /// The messages that were named by id and have not been returned yet.
     Messages(VecDeque<QueuedMessage>),
     /// The whole queue is scanned, continuing after this position.
@@ -264,12 +265,12 @@ impl Selection {
     }
 
     /// Excludes quarantined mail from the selection, unless that mail is requested by id or with `--why`.
-    pub(super) const fn spare_quarantine(&mut self) {
+    pub(super) const fn exclude_quarantine(&mut self) {
         self.filter.spares_quarantine = self.message.is_empty() && self.filter.why.is_none();
     }
 
     /// Whether neither ids nor a filter were given.
-    pub(super) fn is_everything(&self) -> bool {
+    pub(super) fn selects_all_mail(&self) -> bool {
         let filter = &self.filter;
         self.message.is_empty()
             && filter.tenant.is_none()
@@ -282,7 +283,7 @@ impl Selection {
     }
 
     /// Adds the caller's tenant to the filter, so that the selection means the same when an operator repeats the command.
-    pub(super) async fn name_tenant(&mut self, context: &AdminContext) -> Result<(), Problem> {
+    pub(super) async fn add_caller_tenant(&mut self, context: &AdminContext) -> Result<(), Problem> {
         if let (None, Some(id)) = (&self.filter.tenant, context.store.tenant()) {
             let tenant = context.read(move |store| store::read::directory::tenant(&store.snapshot(), id));
             self.filter.tenant = tenant.await?.map(|tenant| tenant.name);
@@ -291,7 +292,7 @@ impl Selection {
     }
 
     /// The command-line arguments that select the same messages after an administrator has held them, for the undo hint.
-    pub(super) fn when_held(&self) -> String {
+    pub(super) fn arguments_for_undoing_hold(&self) -> String {
         let filter = &self.filter;
         let sender = |Arg(Sender(identity)): &Arg<Sender>| {
             identity.as_ref().map_or("<>".to_owned(), Identity::to_string)
@@ -327,7 +328,7 @@ impl Selection {
                 messages.extend(filter.apply(queued, time));
             }
         }
-        reader.next = Remaining::Messages(messages);
+        reader.next = UnreadMessages::Messages(messages);
         Ok(reader)
     }
 }
@@ -345,8 +346,8 @@ impl Filter {
             .read(move |store| {
                 let view = store.snapshot();
                 let mut tenants = listed(&view, of.tenant.as_deref())?;
-                // Skip tenants without queued mail. Finding them reads all shards, which a listing for one tenant must not depend
-                // on.
+                // When all tenants are listed, skip those without queued mail. That check reads every database shard, so a listing
+                // for one tenant leaves it out and does not depend on other tenants' shards.
                 if of.tenant.is_none() {
                     let queued = spool::tenants(&view)?;
                     tenants.retain(|(tenant, _)| queued.contains(tenant));
@@ -360,7 +361,7 @@ impl Filter {
             context: context.clone(),
             filter,
             tenants: Arc::new(tenants),
-            next: Remaining::After(after),
+            next: UnreadMessages::After(after),
         })
     }
 }
@@ -377,24 +378,28 @@ fn tenant_of(view: &View, id: MessageId) -> Result<TenantId, Problem> {
 impl SelectionReader {
     /// Reads the next batch of at most `limit` messages. A batch can be empty although more batches follow. Returns `None` after
     /// the last batch.
-    pub(super) async fn part(&mut self, limit: usize) -> Result<Option<Vec<QueuedMessage>>, Problem> {
+    pub(super) async fn read_next_batch(
+        &mut self,
+        limit: usize,
+    ) -> Result<Option<Vec<QueuedMessage>>, Problem> {
         let time = QueueTime::of(&self.context.clock);
         match &mut self.next {
-            Remaining::End => Ok(None),
-            Remaining::Messages(messages) => {
+            UnreadMessages::End => Ok(None),
+            UnreadMessages::Messages(messages) => {
                 let found = messages.drain(..limit.min(messages.len())).collect();
                 if messages.is_empty() {
-                    self.next = Remaining::End;
+                    self.next = UnreadMessages::End;
                 }
                 Ok(Some(found))
             }
-            Remaining::After(after) => {
+            UnreadMessages::After(after) => {
                 let tenants = Arc::clone(&self.tenants);
                 let filter = Arc::clone(&self.filter);
                 let after = *after;
-                let read = move |store: &Store| read_part(store, &tenants, after, &filter, time, limit);
+                let read =
+                    move |store: &Store| read_matching_batch(store, &tenants, after, &filter, time, limit);
                 let (found, last) = self.context.read(read).await?;
-                self.next = last.map_or(Remaining::End, |last| Remaining::After(Some(last)));
+                self.next = last.map_or(UnreadMessages::End, |last| UnreadMessages::After(Some(last)));
                 Ok(Some(found))
             }
         }
@@ -403,7 +408,7 @@ impl SelectionReader {
     /// The id of the last message that was scanned, as the cursor for the next page. Returns `None` if no more messages can follow.
     pub(super) fn last(&self) -> Option<MessageId> {
         match self.next {
-            Remaining::After(Some((_, last))) => Some(last),
+            UnreadMessages::After(Some((_, last))) => Some(last),
             _ => None,
         }
     }
@@ -417,7 +422,7 @@ impl SelectionReader {
 
 /// Reads up to `limit` matching messages after a position. Also returns the position at which to continue, if more may follow. Does
 /// blocking reads of the store.
-fn read_part(
+fn read_matching_batch(
     store: &Store,
     tenants: &NamedTenants,
     after: Option<QueuePosition>,
@@ -443,11 +448,11 @@ fn read_part(
                 let page = spool::messages(&snapshot, tenant, partition, position.as_deref(), PAGE_SIZE)?;
                 for (id, message) in page.rows {
                     scanned += 1;
-                    if filter.has_message(&message, time) {
+                    if filter.matches_message(&message, time) {
                         let queued = QueuedMessage::read(&snapshot, tenant, id, message, time.system())?;
                         found.extend(filter.apply(queued, time));
                     }
-                    if found.len() >= limit || scanned >= MAX_SCANNED {
+                    if found.len() >= limit || scanned >= MAX_SCANNED_MESSAGES {
                         return Ok((found, Some((tenant, id))));
                     }
                 }
@@ -485,7 +490,11 @@ mod tests {
             selection.message.push(Arg(id));
             selection.filter.tenant = Some(tenant.to_owned());
             let mut reader = selection.reader(&context).await.unwrap();
-            assert_eq!(reader.part(9).await.unwrap().unwrap().len(), expected, "{tenant}");
+            assert_eq!(
+                reader.read_next_batch(9).await.unwrap().unwrap().len(),
+                expected,
+                "{tenant}"
+            );
         }
     }
 }

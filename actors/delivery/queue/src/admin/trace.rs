@@ -50,7 +50,7 @@ impl Operation for Trace {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let message = self.message.0;
-        // Subscribe to the store's changes before reading the trail, so that no step is missed.
+        // Subscribe to the store's changes before reading the trail (delivery history), so that no step is missed.
         let changes = if self.follow {
             Some(context.running().map(|_| context.store.changes())?)
         } else {
@@ -61,7 +61,7 @@ impl Operation for Trace {
         let mut rows = read_new_steps(context, message, &mut sent).await?;
         let waiting = explain_waiting(context, message).await?;
         if waiting.is_empty() {
-            // Read the trail again, because the message may have left the queue after the first read.
+            // Read the trail (delivery history) again, because the message may have left the queue after the first read.
             rows.extend(read_new_steps(context, message, &mut sent).await?);
         }
         if rows.is_empty() && waiting.is_empty() {
@@ -102,7 +102,7 @@ async fn follow(
             Some(Feed::Committed(group)) => group
                 .iter()
                 .flat_map(|committed| &committed.changes)
-                .any(|change| concerns(change, message)),
+                .any(|change| is_change_of_message(change, message)),
         };
         if !is_concerned {
             continue;
@@ -119,7 +119,7 @@ async fn follow(
     }
 }
 
-/// Reads the steps of a message's trail that are not in `sent` yet, and adds their keys to `sent`.
+/// Reads the steps of a message's trail (delivery history) that are not in `sent` yet, and adds their keys to `sent`.
 async fn read_new_steps(
     context: &AdminContext,
     message: MessageId,
@@ -162,7 +162,7 @@ async fn explain_waiting(context: &AdminContext, message: MessageId) -> Result<V
 }
 
 /// Whether a committed change of the store concerns the queued message `wanted`.
-fn concerns(change: &Change, wanted: MessageId) -> bool {
+fn is_change_of_message(change: &Change, wanted: MessageId) -> bool {
     match change {
         Change::Accepted(spooled) => spooled.message == wanted,
         Change::Deferred { message, .. }
@@ -173,7 +173,7 @@ fn concerns(change: &Change, wanted: MessageId) -> bool {
     }
 }
 
-/// Describes a step of a message's trail in one line.
+/// Describes a step of a message's trail (delivery history) in one line.
 fn describe(step: &TrailStep) -> String {
     match &step.event {
         TrailEvent::Accepted {
@@ -265,7 +265,7 @@ mod tests {
             message,
             recipient,
         };
-        assert!(concerns(&held, message) && !concerns(&held, other));
+        assert!(is_change_of_message(&held, message) && !is_change_of_message(&held, other));
         let deferred = Change::Deferred {
             tenant,
             message,
@@ -274,15 +274,18 @@ mod tests {
             priority: Priority::Normal,
             due: Timestamp::EPOCH,
         };
-        assert!(concerns(&deferred, message) && !concerns(&deferred, other));
+        assert!(is_change_of_message(&deferred, message) && !is_change_of_message(&deferred, other));
         let done = Change::RecipientDone {
             tenant,
             message,
             recipient,
             pending: 0,
         };
-        assert!(concerns(&done, message) && !concerns(&done, other));
-        assert!(concerns(&Change::Removed { tenant, message }, message));
+        assert!(is_change_of_message(&done, message) && !is_change_of_message(&done, other));
+        assert!(is_change_of_message(
+            &Change::Removed { tenant, message },
+            message
+        ));
         let address = EmailAddress::parse(b"a@example.org").unwrap();
         let domain = DomainName::parse(b"example.org").unwrap();
         for change in [
@@ -291,7 +294,7 @@ mod tests {
             Change::Address(tenant, address),
             Change::Tombstone(tenant),
         ] {
-            assert!(!concerns(&change, message));
+            assert!(!is_change_of_message(&change, message));
         }
     }
 

@@ -29,10 +29,10 @@ use store::{
 pub use self::sentences::Trail;
 
 /// The default and the maximum number of messages on a page of `find`.
-const DEFAULT_LIMIT: u64 = 100;
-const MAX_LIMIT: u64 = 1000;
-/// The maximum number of trails that are searched for one page of results.
-const MAX_EXAMINED: usize = 50_000;
+const DEFAULT_LISTED_MESSAGES: u64 = 100;
+const MAX_LISTED_MESSAGES: u64 = 1000;
+/// The maximum number of trails (delivery histories) that are searched for one page of results.
+const MAX_SEARCHED_TRAILS: usize = 50_000;
 
 /// Find messages that this server has accepted or refused, the newest first
 #[derive(Deserialize, JsonSchema)]
@@ -179,7 +179,10 @@ impl Find {
         let mut found = Vec::from_iter(named);
         let mut next = None;
         if found.is_empty() {
-            let limit = self.limit.unwrap_or(DEFAULT_LIMIT).clamp(1, MAX_LIMIT) as usize;
+            let limit = self
+                .limit
+                .unwrap_or(DEFAULT_LISTED_MESSAGES)
+                .clamp(1, MAX_LISTED_MESSAGES) as usize;
             let wanted = fold(search);
             let mut examined = 0;
             trail::newest_first(view, self.after.as_deref().copied(), &mut |tenant, id, first| {
@@ -188,7 +191,7 @@ impl Find {
                         .filter(|it| self.is_selected(it) && it.contains(&wanted)),
                 );
                 examined += 1;
-                if found.len() < limit && examined < MAX_EXAMINED {
+                if found.len() < limit && examined < MAX_SEARCHED_TRAILS {
                     return ControlFlow::Continue(());
                 }
                 next = Some(id.to_string());
@@ -208,7 +211,7 @@ impl Find {
 
 /// Whether the caller may see subjects and crash reports, which can quote a message. The help desk and read-only users of the shell
 /// may not.
-fn sees_content(caller: &Caller) -> bool {
+fn may_see_content(caller: &Caller) -> bool {
     caller.scopes.has(Scope::QueueRead) && caller.role == Role::Administrator
 }
 
@@ -279,7 +282,7 @@ impl VisibleMessage {
                 .map(|sender| sender.shown().to_string())
                 .unwrap_or_default(),
             recipients,
-            subject: decoded(&headline.subject).filter(|_| sees_content(caller)),
+            subject: decoded(&headline.subject).filter(|_| may_see_content(caller)),
             message_id: decoded(&headline.message_id),
             size: Octets(*octets),
         })
@@ -341,8 +344,8 @@ impl VisibleMessage {
     }
 }
 
-/// The name under which the caller sees a recipient, or `None` if the caller may not see that recipient. A sender does not learn
-/// where somebody else's alias leads.
+/// The address that is shown to the caller for a recipient, or `None` if the caller may not see that recipient. A sender does not
+/// learn where somebody else's alias leads.
 fn recipient_name(
     view: &View,
     reach: &Reach,

@@ -24,9 +24,9 @@ use store::{
 use super::{other_nodes::local_state, queue_state::QueueState, selection::QueuedMessage};
 use crate::{forwarded::is_forwarded, schedule::is_scheduled_by_sender, time::QueueTime};
 
-/// The facts about an undelivered recipient from which its wait is explained.
+/// The input for explaining why one recipient is still in the queue.
 #[derive(Clone, Copy, Debug)]
-struct Pending<'p> {
+struct PendingRecipient<'p> {
     id: MessageId,
     message: &'p SpoolMessage,
     recipient: &'p SpoolRecipient,
@@ -93,7 +93,7 @@ pub(super) async fn explain_all(
                 (Ok(running), Some(domain)) => QueueState::remote(&running, &branch, queued.id, domain).await,
             }),
         };
-        explained.push(explain_wait(&Pending {
+        explained.push(explain_wait(&PendingRecipient {
             id: queued.id,
             message: &queued.message,
             recipient,
@@ -102,14 +102,15 @@ pub(super) async fn explain_all(
             queue,
             pause: queued.pause(recipient),
             config: &context.config(),
-            now: deciding_time(&queued.message, recipient, QueueTime::of(&context.clock)),
+            now: now_for_due_check(&queued.message, recipient, QueueTime::of(&context.clock)),
         }));
     }
     Ok(explained)
 }
 
-/// The current time by the clock that decides when this recipient is due. Scheduled mail does not simply go by the system time.
-fn deciding_time(message: &SpoolMessage, recipient: &SpoolRecipient, time: QueueTime) -> Timestamp {
+/// Returns the time to compare with this recipient's due time. This is the system time, except for scheduled mail, which must not
+/// leave early when the system clock jumps.
+fn now_for_due_check(message: &SpoolMessage, recipient: &SpoolRecipient, time: QueueTime) -> Timestamp {
     match message.options.hold {
         Some(hold) if recipient.awaits_release() || is_scheduled_by_sender(message, recipient) => {
             time.for_hold(hold, message.arrived)
@@ -144,8 +145,8 @@ async fn forwarded_recipients(
 }
 
 /// Explains why one recipient is held or still waiting.
-fn explain_wait(pending: &Pending<'_>) -> WaitExplanation {
-    let Pending { id, recipient, .. } = *pending;
+fn explain_wait(pending: &PendingRecipient<'_>) -> WaitExplanation {
+    let PendingRecipient { id, recipient, .. } = *pending;
     // Webhook events and archive copies never expire and cannot be bounced.
     let is_mail = !matches!(recipient.route, Route::Webhook(_) | Route::Archive(_));
     match &recipient.state {
@@ -153,7 +154,7 @@ fn explain_wait(pending: &Pending<'_>) -> WaitExplanation {
             let (setting, remedy) = if pending.is_account_deleted {
                 (None, "the account was deleted")
             } else {
-                remedy_for(why, pending.is_forwarded)
+                advice_for_reason(why, pending.is_forwarded)
             };
             let is_quarantined = recipient.is_quarantined();
             let bounce = if is_mail && !is_quarantined {
@@ -184,15 +185,15 @@ fn explain_wait(pending: &Pending<'_>) -> WaitExplanation {
                 expires: is_mail.then(|| {
                     QueueTime::certain(pending.now).expiry(pending.message, recipient, pending.config)
                 }),
-                ..with_queue_state(explain_due(pending, *due), pending, *due)
+                ..adjust_to_queue_state(explain_due(pending, *due), pending, *due)
             }
         }
     }
 }
 
 /// Explains from its spool records why a recipient that is not held is still waiting.
-fn explain_due(pending: &Pending<'_>, due: Timestamp) -> WaitExplanation {
-    let Pending {
+fn explain_due(pending: &PendingRecipient<'_>, due: Timestamp) -> WaitExplanation {
+    let PendingRecipient {
         id, recipient, now, ..
     } = *pending;
     let arrived = pending.message.arrived;
@@ -206,11 +207,11 @@ fn explain_due(pending: &Pending<'_>, due: Timestamp) -> WaitExplanation {
         advice,
     };
     let failed = |reason: &Reason, which: &dyn fmt::Display| {
-        let (setting, mut remedy) = remedy_for(reason, pending.is_forwarded);
+        let (setting, mut remedy) = advice_for_reason(reason, pending.is_forwarded);
         if matches!(recipient.route, Route::Archive(_)) {
             remedy = "repair the archive, or name another host with queue reroute";
         }
-        let exemption = tls_exemption(pending, reason).unwrap_or_default();
+        let exemption = tls_exemption_advice(pending, reason).unwrap_or_default();
         (
             Some(setting.unwrap_or("queue.retry")),
             format!("{remedy}; {exemption}queue retry {which} tries now"),
@@ -237,8 +238,8 @@ fn explain_due(pending: &Pending<'_>, due: Timestamp) -> WaitExplanation {
             format!("queue delete {id}"),
         )
     } else if due > now {
-        // If the last step of scheduled mail was an administrator's hold or reroute, it was no failed attempt, and the mail still
-        // waits for its send time.
+        // An administrator's hold or reroute is recorded like a failed attempt. Scheduled mail with such a record has not failed,
+        // and still waits for its send time.
         match last
             .filter(|last| last.why.kind != ReasonKind::Operator || pending.message.options.hold.is_none())
         {
@@ -266,8 +267,8 @@ fn explain_due(pending: &Pending<'_>, due: Timestamp) -> WaitExplanation {
 
 /// The advice to configure a route that exempts a domain from DANE and MTA-STS. It is given only if TLS has failed in direct
 /// delivery to that domain.
-fn tls_exemption(pending: &Pending<'_>, reason: &Reason) -> Option<String> {
-    let Pending { config, .. } = *pending;
+fn tls_exemption_advice(pending: &PendingRecipient<'_>, reason: &Reason) -> Option<String> {
+    let PendingRecipient { config, .. } = *pending;
     let domain = pending.recipient.route.remote_domain()?;
     let route = config
         .routes
@@ -284,12 +285,12 @@ fn tls_exemption(pending: &Pending<'_>, reason: &Reason) -> Option<String> {
 }
 
 /// Adjusts an explanation to what the queue is doing right now: stopped, delivering this message, or busy with other mail.
-fn with_queue_state(
+fn adjust_to_queue_state(
     mut explanation: WaitExplanation,
-    pending: &Pending<'_>,
+    pending: &PendingRecipient<'_>,
     due: Timestamp,
 ) -> WaitExplanation {
-    let Pending { recipient, now, .. } = *pending;
+    let PendingRecipient { recipient, now, .. } = *pending;
     match pending.queue {
         QueueState::Stopped { reason, advice } => {
             explanation.reason = if due > now || pending.pause.is_some() {
@@ -327,9 +328,9 @@ fn with_queue_state(
     explanation
 }
 
-/// The setting and the advice for a failure reason. Marks and SMTP replies in the reason's text give more specific advice than
-/// [`remedy`] has for the reason's kind.
-fn remedy_for(reason: &Reason, is_forwarded: bool) -> (Option<&'static str>, &'static str) {
+/// Returns the name of the relevant setting, if any, and the advice for the administrator after a failed attempt. If the reason's
+/// text says why the mail is held or quotes an SMTP reply, the advice is more specific than that of [`advice_for_reason_kind`].
+fn advice_for_reason(reason: &Reason, is_forwarded: bool) -> (Option<&'static str>, &'static str) {
     let mark = HoldMark::read(reason);
     if mark == Some(HoldMark::UnprovenAuthor) {
         return (
@@ -345,15 +346,15 @@ fn remedy_for(reason: &Reason, is_forwarded: bool) -> (Option<&'static str>, &'s
     }
 
     let by_reply = match reason.kind {
-        ReasonKind::Refused => refusals::remedy(&reason.text, is_forwarded),
-        ReasonKind::ConnectionLost => refusals::remedy_for_ended_session(&reason.text, is_forwarded),
+        ReasonKind::Refused => refusals::advice_for_refusal(&reason.text, is_forwarded),
+        ReasonKind::ConnectionLost => refusals::advice_for_ended_session(&reason.text, is_forwarded),
         _ => None,
     };
-    by_reply.unwrap_or_else(|| remedy(reason.kind))
+    by_reply.unwrap_or_else(|| advice_for_reason_kind(reason.kind))
 }
 
 /// The setting that governs a kind of failure, if there is such a setting, and what an administrator can do about the failure.
-const fn remedy(kind: ReasonKind) -> (Option<&'static str>, &'static str) {
+const fn advice_for_reason_kind(kind: ReasonKind) -> (Option<&'static str>, &'static str) {
     match kind {
         ReasonKind::Other => (None, "the log of the server may tell more"),
         ReasonKind::Refused => (
@@ -380,7 +381,7 @@ const fn remedy(kind: ReasonKind) -> (Option<&'static str>, &'static str) {
             None,
             "check the user and the password of the route in the configuration",
         ),
-        ReasonKind::Throttled => (None, refusals::PAUSED),
+        ReasonKind::Throttled => (None, refusals::PAUSE_ADVICE),
         ReasonKind::RateLimit => (
             None,
             "check whether somebody else uses the account; if not, raise its limit",

@@ -21,7 +21,7 @@ use store::{
     },
 };
 
-use super::{Settler, privacy};
+use super::{ResultCommandBuilder, privacy};
 use crate::{
     attempt::{Cause, DueRecipient, Failure},
     generated::write_signed_message,
@@ -37,7 +37,7 @@ const MAX_RETURNED_BYTES: u64 = 32 << 10;
 const SUCCESS: EnhancedCode = EnhancedCode::new(2, 0, 0);
 
 /// The reason why a sender gets no delivery status notification (DSN).
-pub(super) enum NoReport {
+pub(super) enum NoDsnReason {
     /// Nobody expects a DSN, or a DSN would reach nobody. The text says which case applies.
     Pointless(&'static str),
     /// The message came from outside, and neither SPF nor DKIM has verified its sender. A DSN could be backscatter to somebody who
@@ -48,15 +48,15 @@ pub(super) enum NoReport {
 }
 
 /// The recipient of a delivery status notification (DSN), with the routes that reach this recipient.
-pub(super) struct ReportReader<'a> {
+pub(super) struct DsnRecipient<'a> {
     pub(super) address: &'a EmailAddress,
     pub(super) tenant: TenantId,
     pub(super) routes: Routes,
-    pub(super) role: ReaderRole,
+    pub(super) role: DsnRecipientRole,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum ReaderRole {
+pub(super) enum DsnRecipientRole {
     /// The sender of the message, who gets the DSNs that they asked for and does not learn where an alias leads.
     Sender,
     /// An operator of the server, who gets the real address that failed and, if it is small enough, the whole message.
@@ -65,15 +65,15 @@ pub(super) enum ReaderRole {
 
 pub(super) const UNVERIFIED: &str = "the message came from outside, and its sender was not verified";
 
-const NOT_WANTED: NoReport = NoReport::Pointless("the sender wants none");
+const NOT_WANTED: NoDsnReason = NoDsnReason::Pointless("the sender wants none");
 
-impl From<Problem> for NoReport {
+impl From<Problem> for NoDsnReason {
     fn from(problem: Problem) -> Self {
         Self::NotNow(problem.message)
     }
 }
 
-impl Settler<'_> {
+impl ResultCommandBuilder<'_> {
     /// Writes the success report (DSN) for a recipient whose sender has asked for one. The caller commits the report together with the
     /// recipient's new state. Returns `None` if no report can be sent.
     pub(crate) async fn success_report(
@@ -83,7 +83,7 @@ impl Settler<'_> {
     ) -> Option<Accept> {
         let report = Box::pin(async {
             let view = recipient.read(self.node, self.tenant).await?;
-            let view = view.ok_or(NoReport::Pointless("the recipient is done"))?;
+            let view = view.ok_or(NoDsnReason::Pointless("the recipient is done"))?;
             let action = match self.directory.resolve(&original_address(&view.recipient)) {
                 Resolution::Local(_, routes) if routes.len() > 1 => DeliveryAction::Expanded,
                 _ => action,
@@ -92,7 +92,7 @@ impl Settler<'_> {
                 .await
         });
         let report = report.await;
-        if let Err(NoReport::NotNow(error)) = &report {
+        if let Err(NoDsnReason::NotNow(error)) = &report {
             tracing::warn!(target: "angarium::queue", message = %recipient.message, why = error, "cannot report a delivery to the sender");
         }
         report.ok()
@@ -105,7 +105,7 @@ impl Settler<'_> {
         view: &SpoolView,
         action: DeliveryAction,
         failure: Option<&Failure>,
-    ) -> Result<Accept, NoReport> {
+    ) -> Result<Accept, NoDsnReason> {
         let original = &view.message;
         let mut sender = self.report_address(view, action)?;
         let accounts = self.directory.snapshot();
@@ -117,7 +117,7 @@ impl Settler<'_> {
         {
             sender = accounts
                 .address(account)
-                .ok_or(NoReport::Pointless("the sender's account was deleted"))?;
+                .ok_or(NoDsnReason::Pointless("the sender's account was deleted"))?;
         }
 
         // If the account was renamed after sending, notify its current address: the former address is dead, or belongs to somebody
@@ -137,18 +137,18 @@ impl Settler<'_> {
         }
 
         let looked_up = self.directory.look_up_address(sender).await;
-        looked_up.map_err(|error| NoReport::NotNow(error.message))?;
+        looked_up.map_err(|error| NoDsnReason::NotNow(error.message))?;
         let root = self
             .directory
             .snapshot()
             .root_instead_of_sender(sender, original.login);
         let (tenant, routes) = self.resolve_sender(root.as_ref().unwrap_or(sender))?;
 
-        let reader = ReportReader {
+        let reader = DsnRecipient {
             address: sender,
             tenant,
             routes,
-            role: ReaderRole::Sender,
+            role: DsnRecipientRole::Sender,
         };
         self.write_report_for(reader, message, view, action, failure)
             .await
@@ -157,13 +157,13 @@ impl Settler<'_> {
     /// Composes, signs and stores a DSN for `reader`. The caller commits the DSN together with the recipient's new state.
     pub(super) async fn write_report_for(
         &self,
-        reader: ReportReader<'_>,
+        reader: DsnRecipient<'_>,
         message: MessageId,
         view: &SpoolView,
         action: DeliveryAction,
         failure: Option<&Failure>,
-    ) -> Result<Accept, NoReport> {
-        let ReportReader {
+    ) -> Result<Accept, NoDsnReason> {
+        let DsnRecipient {
             address: to,
             tenant,
             routes,
@@ -175,7 +175,7 @@ impl Settler<'_> {
         let mut named = original_address(&view.recipient);
         let mut mail_options = original.options.clone();
         let mut recipient_options = view.recipient.options.clone();
-        if role == ReaderRole::Operator {
+        if role == DsnRecipientRole::Operator {
             named.clone_from(&view.recipient.address);
             mail_options.ret = Some(Return::Full);
             recipient_options.notify = None;
@@ -188,13 +188,14 @@ impl Settler<'_> {
         } else {
             (to.domain().clone(), None)
         };
-        let from = EmailAddress::new(LocalPart::postmaster(), domain)
-            .or(Err(NoReport::Pointless("the domain of the sender is too long")))?;
+        let from = EmailAddress::new(LocalPart::postmaster(), domain).or(Err(NoDsnReason::Pointless(
+            "the domain of the sender is too long",
+        )))?;
 
         let mut cause = failure.map(|failure| failure.cause.clone());
         let mut returned = self.read_first_chunk(message, view).await;
-        // The copy that returns to an account after a failed redirect still has header fields that name the redirect's target. The
-        // sender must not see those fields.
+        // A message whose redirect has failed is delivered back to the redirecting account, and its header still names the
+        // redirect's target. Remove those fields before the DSN quotes the header to the sender.
         if matches!(view.recipient.route, Route::Local(_)) {
             returned = privacy::without_redirects(&returned);
         }
@@ -232,7 +233,7 @@ impl Settler<'_> {
         spooled
             .arrival
             .add_mark(Mark::MadeFrom(Relation::Report, message));
-        if original.login.is_none() && role == ReaderRole::Sender {
+        if original.login.is_none() && role == DsnRecipientRole::Sender {
             spooled.arrival.add_mark(Mark::SentFor(&named));
         }
         spooled.options.require_tls = original.options.require_tls;
@@ -244,18 +245,18 @@ impl Settler<'_> {
         &self,
         view: &'v SpoolView,
         action: DeliveryAction,
-    ) -> Result<&'v EmailAddress, NoReport> {
+    ) -> Result<&'v EmailAddress, NoDsnReason> {
         let SpoolView {
             message, recipient, ..
         } = view;
         let ReversePath::Address(sender) = &message.reverse_path else {
-            return Err(NoReport::Pointless("the return path is <>"));
+            return Err(NoDsnReason::Pointless("the return path is <>"));
         };
         if !action.is_wanted(recipient.options.notify) {
             return Err(NOT_WANTED);
         }
         if message.login.is_none() && !message.screening.is_sender_proven {
-            return Err(NoReport::Unverified);
+            return Err(NoDsnReason::Unverified);
         }
         // With XVERP (variable envelope return paths), each recipient has a separate return path that belongs to the sender.
         if let Route::Forward { return_path, .. } = &recipient.route
@@ -268,7 +269,7 @@ impl Settler<'_> {
     }
 
     /// Resolves the sender's address to the tenant that queues the DSN and to the routes that reach the sender.
-    fn resolve_sender(&self, sender: &EmailAddress) -> Result<(TenantId, Routes), NoReport> {
+    pub(super) fn resolve_sender(&self, sender: &EmailAddress) -> Result<(TenantId, Routes), NoDsnReason> {
         match (self.directory.resolve(sender), sender.domain()) {
             (Resolution::Local(tenant, routes), _) => Ok((tenant, routes)),
             // The sender is on another server, or the sender's domain has stopped being local since the message was accepted.
@@ -276,7 +277,7 @@ impl Settler<'_> {
                 let route = Route::Remote(domain.clone());
                 Ok((self.tenant, vec![(sender.clone(), route)]))
             }
-            (Resolution::AliasLoop | Resolution::Unreadable, _) => Err(NoReport::NotNow(
+            (Resolution::AliasLoop | Resolution::Unreadable, _) => Err(NoDsnReason::NotNow(
                 "the address of the sender cannot be resolved".to_owned(),
             )),
             (
@@ -286,7 +287,7 @@ impl Settler<'_> {
                 | Resolution::Foreign
                 | Resolution::Relay,
                 _,
-            ) => Err(NoReport::Pointless("the sender receives no mail")),
+            ) => Err(NoDsnReason::Pointless("the sender receives no mail")),
         }
     }
 

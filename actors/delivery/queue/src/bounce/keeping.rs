@@ -7,9 +7,9 @@
 //! | an alias or a catch-all | is held | gets a bounce that names the alias |
 //! | a mailing list | is held, unless the member's address is at fault | is not concerned: the list counts the bounce |
 //!
-//! The [notice](super::notice) and the account's copy are queued before the command that settles the attempt. If the server is
-//! killed before that command, the recipient is still due, and the message is offered to the next server again. Neither the notice
-//! nor the copy is queued a second time.
+//! The [notice](super::notice) and the account's copy are queued before the command that records the attempt's result. If the
+//! server is killed before that command, the recipient is still due, and the message is offered to the next server again. Neither
+//! the notice nor the copy is queued a second time.
 
 use std::time::Duration;
 
@@ -30,21 +30,21 @@ use store::{
 };
 
 use super::{
-    Settler,
-    notice::{address_written_to, concerns_address},
+    ResultCommandBuilder,
+    notice::{address_written_to, is_address_or_mailbox_failure},
 };
 use crate::{
     attempt::Failure,
     forwarded::{FailedForward, Forwarder, ForwarderKind, failed_forward},
 };
 
-/// The record that an account has got a message back lives this much longer than `outbound.expire`, because the last delivery
-/// attempt can be late.
-const MEMORY_MARGIN: Duration = Duration::from_hours(24);
+/// When a redirect fails, the message is returned to the redirecting account, and a record prevents a second return. That record
+/// lives this much longer than `outbound.expire`, because the last delivery attempt can be late.
+const RETURN_RECORD_EXTRA_LIFETIME: Duration = Duration::from_hours(24);
 
 /// Where an undeliverable message is kept after its last attempt.
 pub(super) enum WhereKept {
-    /// The message is not kept as forwarded mail, so the usual rules for bounces apply.
+    /// The rules for failed forwarding do not keep the message, so it bounces like other mail.
     Nowhere,
     /// The message is held in the queue for an administrator.
     Held,
@@ -52,7 +52,7 @@ pub(super) enum WhereKept {
     InAccount,
 }
 
-impl Settler<'_> {
+impl ResultCommandBuilder<'_> {
     /// Decides where forwarded mail is kept after its last attempt has failed, and notifies the person for whom it was forwarded.
     ///
     /// # Errors
@@ -81,10 +81,14 @@ impl Settler<'_> {
         };
 
         match forwarder.kind {
-            // A bounce on its way back gets no notice, because the notice would go to the author of the forwarded message.
+            // The failed message is itself a bounce that we relay to the author of forwarded mail. Send no failure notice, because
+            // that author would get it.
             ForwarderKind::ReturnedBounce => return Ok(WhereKept::Nowhere),
-            ForwarderKind::List if concerns_address(failure) => return Ok(WhereKept::Nowhere),
-            _ => self.tell_recipient(id, view, &forwarder, failure).await?,
+            ForwarderKind::List if is_address_or_mailbox_failure(failure) => return Ok(WhereKept::Nowhere),
+            _ => {
+                self.queue_forwarding_failure_notice(id, view, &forwarder, failure)
+                    .await?
+            }
         }
 
         Ok(match forwarder.kind {
@@ -105,18 +109,18 @@ impl Settler<'_> {
         })
     }
 
-    /// Queues the returned copy for an account, unless another failed redirect of the same original message has queued a copy
-    /// already.
+    /// Queues the copy that returns an undeliverable redirect to the redirecting account, unless another failed redirect of the
+    /// same original message has queued a copy already.
     async fn queue_once(&self, copy: Accept, account: AccountId, original: MessageId) -> Result<(), Problem> {
         let name = format!("{account}/not-forwarded/{original}");
         let queued = Tracked {
-            expires: self.node.clock.latest() + self.config.outbound.expire + MEMORY_MARGIN,
+            expires: self.node.clock.latest() + self.config.outbound.expire + RETURN_RECORD_EXTRA_LIFETIME,
         };
         let queued = Save::new(&TRACKED, self.tenant, &name, &queued)?.replacing(None::<&Tracked>)?;
 
         let batch = Batch(vec![Command::Save(queued), Command::Accept(copy)]);
         match self.node.propose_until_taken(Command::Batch(batch)).await {
-            // `Stale` means that the tracking record exists already, and so does the copy that was committed with that record.
+            // `Stale` means that the record against duplicates exists already, so an earlier attempt has queued the copy.
             Ok(()) | Err(ProposeError::Rejected(Rejected::Stale(_))) => Ok(()),
             Err(error) => Err(error.into()),
         }
@@ -144,8 +148,8 @@ impl Settler<'_> {
         copy.arrival.add_mark(Mark::MadeFrom(Relation::Copy, id));
         copy.arrival.add_mark(Mark::NotForwarded);
 
-        // The recorded recipient address becomes the sender of a reply, so mail to a masked address must arrive at that masked
-        // address again.
+        // Address the copy to the forwarding address. A reply is sent from the recorded recipient, so mail to a masked address (a
+        // private alias) must not be recorded under the account's real address.
         copy.recipients = vec![Addressee {
             address: forwarder.address.clone(),
             original: address_written_to(view, forwarder).to_string(),

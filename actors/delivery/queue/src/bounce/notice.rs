@@ -1,5 +1,5 @@
-//! Tells the intended reader of forwarded mail that a message could not be forwarded and was [kept](super::keeping). The author
-//! never gets this notice.
+//! Tells the intended reader of forwarded mail that a message could not be forwarded, and is [in the forwarding account or held in
+//! the queue](super::keeping). The author never gets this notice.
 //!
 //! | forwarder | who is told |
 //! |---|---|
@@ -32,7 +32,7 @@ use store::{
     },
 };
 
-use super::Settler;
+use super::ResultCommandBuilder;
 use crate::{
     attempt::{Cause, Failure},
     forwarded::{Forwarder, ForwarderKind},
@@ -48,16 +48,16 @@ const NOTICE_INTERVAL: Duration = Duration::from_hours(24);
 const CLOCK_TOLERANCE: Duration = Duration::from_hours(1);
 
 /// The people who get a notice that forwarding has failed.
-struct NoticeReaders {
+struct NoticeRecipients {
     /// The name of the store record that remembers the last notice to these readers.
     record_name: String,
     routes: Routes,
 }
 
-impl Settler<'_> {
+impl ResultCommandBuilder<'_> {
     /// Queues the notice that a message could not be forwarded, unless its readers have had such a notice within a day. The record
     /// of the notice is committed in the same batch.
-    pub(super) async fn tell_recipient(
+    pub(super) async fn queue_forwarding_failure_notice(
         &self,
         about: MessageId,
         view: &SpoolView,
@@ -73,7 +73,7 @@ impl Settler<'_> {
             return Ok(());
         }
 
-        let Some(readers) = self.find_notice_readers(view, forwarder, failure).await else {
+        let Some(readers) = self.find_notice_recipients(view, forwarder, failure).await else {
             return Ok(());
         };
         let Some((first_reader, _)) = readers.routes.first().cloned() else {
@@ -103,18 +103,18 @@ impl Settler<'_> {
         }
     }
 
-    async fn find_notice_readers(
+    async fn find_notice_recipients(
         &self,
         view: &SpoolView,
         forwarder: &Forwarder,
         failure: &Failure,
-    ) -> Option<NoticeReaders> {
+    ) -> Option<NoticeRecipients> {
         let directory = self.directory.snapshot();
         match forwarder.kind {
             ForwarderKind::Account {
                 account: Some(account),
                 ..
-            } => Some(NoticeReaders {
+            } => Some(NoticeRecipients {
                 record_name: format!("{account}/forwarding-notice"),
                 routes: vec![(directory.address(account)?.clone(), Route::Local(account))],
             }),
@@ -129,7 +129,7 @@ impl Settler<'_> {
                         routes.push((moderator, route));
                     }
                 }
-                Some(NoticeReaders {
+                Some(NoticeRecipients {
                     record_name: record_name(&forwarder.address),
                     routes,
                 })
@@ -138,14 +138,15 @@ impl Settler<'_> {
                 let target = &view.recipient.address;
                 let domain = view.recipient.route.remote_domain()?;
                 let may_take_other_mail = failure.status.class == 5
-                    && !concerns_address(failure)
+                    && !is_address_or_mailbox_failure(failure)
                     && suppression(self.node, self.tenant, target).await.is_none();
                 if !may_take_other_mail {
                     return None;
                 }
 
-                Some(NoticeReaders {
-                    // The record is named after the target, because a catch-all has any number of addresses.
+                Some(NoticeRecipients {
+                    // Limit the notices for each forwarding target, not for each forwarding address: a catch-all has any number of
+                    // addresses.
                     record_name: record_name(target),
                     routes: vec![(target.clone(), Route::Remote(domain.clone()))],
                 })
@@ -234,7 +235,7 @@ fn notice_body(about: MessageId, view: &SpoolView, forwarder: &Forwarder, failur
 }
 
 /// Whether a failure concerns the recipient's address or mailbox, rather than this one message. RFC 3463 §3.2 and §3.3
-pub(super) const fn concerns_address(failure: &Failure) -> bool {
+pub(super) const fn is_address_or_mailbox_failure(failure: &Failure) -> bool {
     let status = failure.status;
     // X.1.7 and X.1.8 are about the sender's address, and X.2.3 is about the size of the message.
     !matches!((status.subject, status.detail), (1, 7 | 8) | (2, 3)) && matches!(status.subject, 1 | 2)
@@ -243,8 +244,8 @@ pub(super) const fn concerns_address(failure: &Failure) -> bool {
 /// The local address to which the author wrote the message that was then forwarded.
 pub(super) fn address_written_to(view: &SpoolView, forwarder: &Forwarder) -> EmailAddress {
     let named = original_address(&view.recipient);
-    // A redirect records the address that the author wrote to only if that address is an alias and the redirect goes to another
-    // server. Otherwise use the forwarder's address.
+    // Fall back to the forwarding address. The spool has the address that the author wrote to only if the author wrote to an alias
+    // and the redirect goes to another server.
     if named == view.recipient.address || view.recipient.route.remote_domain().is_none() {
         return forwarder.address.clone();
     }

@@ -8,8 +8,8 @@ use crate::attempt::Cause;
 
 const REDIRECTED_FROM: &[u8] = b"X-Sieve-Redirected-From:";
 
-/// Replaces the `target` address by the `named` address in a server's reply. Returns `None` if the reply would still reveal the
-/// target's local part.
+/// Replaces `target` (the address behind an alias) by `named` (the address that the sender wrote to) in a server's reply. Returns
+/// `None` if the reply would still reveal the target's local part.
 pub(super) fn hide_target_in_cause(
     cause: Cause,
     target: &EmailAddress,

@@ -55,8 +55,8 @@ impl Test {
         self.fixture.accept_text(TEXT, submitted).await
     }
 
-    fn settler(&self) -> Settler<'_> {
-        Settler {
+    fn result_builder(&self) -> ResultCommandBuilder<'_> {
+        ResultCommandBuilder {
             node: &self.fixture.node,
             directory: &self.directory,
             config: &self.fixture.config,
@@ -71,7 +71,10 @@ impl Test {
             message: spooled.message,
             number: RecipientNumber::new(0),
         };
-        let settle = self.settler().settle_failure(recipient, attempt, failure).await;
+        let settle = self
+            .result_builder()
+            .build_failure_command(recipient, attempt, failure)
+            .await;
         let (settlement, report) = (settle.settlement.clone(), settle.accept.clone());
         self.fixture.propose(Command::Settle(settle)).await.unwrap();
         let text = report.map(|report| {
@@ -205,7 +208,7 @@ async fn a_sender_whose_domain_was_deleted_is_told_by_its_new_server() {
     let test = Test::new().await;
     let domain = DomainName::parse(b"example.net").unwrap();
     let sender = address("alice@example.net");
-    let found = test.settler().find(&sender).ok();
+    let found = test.result_builder().resolve_sender(&sender).ok();
     assert_eq!(
         found,
         Some((DEFAULT_TENANT, vec![(sender, Route::Remote(domain))]))

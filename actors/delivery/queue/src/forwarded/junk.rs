@@ -19,7 +19,7 @@ use store::record::{
 use super::classify;
 use crate::attempt::truncate_for_record;
 
-/// The reason that a message's trail shows when an alias, a script or a forwarding rule does not forward junk.
+/// The reason that a message's trail (delivery history) shows when an alias, a script or a forwarding rule does not forward junk.
 pub(crate) const JUNK_NOT_FORWARDED: &str = "junk is not forwarded (outbound.forward_junk)";
 
 /// Whether junk may be forwarded to this address on another server.
@@ -29,7 +29,7 @@ pub(crate) fn may_get_junk(config: &Config, directory: &DirectorySnapshot, to: &
     config.outbound.forward_junk || directory.resolve(to) == Resolution::Relay
 }
 
-/// Returns the settlement that quarantines the message instead of attempting delivery, if the recipient would get forwarded junk.
+/// If delivery to the recipient would forward junk, returns the attempt result that quarantines the message instead.
 pub(crate) fn hold_junk(
     config: &Config,
     directory: &DirectorySnapshot,
@@ -41,8 +41,8 @@ pub(crate) fn hold_junk(
     if recipient.attempts > 0 {
         return None;
     }
-    // The envelope is enough to classify the message. Only redirects and lists need the arrival record, and they never pass junk
-    // on.
+    // The envelope is enough to classify the message. The record of the message's arrival is needed only to recognise redirects and
+    // list copies, which never contain junk.
     classify(directory, None, message, recipient)?;
 
     let junk = directory.junk_at_arrival(tenant, &message.reverse_path, &message.screening)?;

@@ -53,14 +53,14 @@ pub(super) struct Bounce {
 }
 
 /// The delivery failures that an incoming bounce proves, with the message that it is about.
-pub(super) struct Findings {
+pub(super) struct BounceFindings {
     pub(super) sent: SentMessage,
     pub(super) failures: Vec<ProvenFailure>,
     /// Whether the bounce names a recipient whose first delivery attempt is not recorded yet.
     pub(super) is_early: bool,
 }
 
-/// The original message that a bounce is about, as its trail describes it.
+/// The original message that a bounce is about, as its trail (delivery history) describes it.
 pub(super) struct SentMessage {
     pub(super) id: MessageId,
     pub(super) sender: EmailAddress,
@@ -74,7 +74,7 @@ pub(super) struct SentMessage {
 /// A recipient whom another server accepted, but for whom a genuine bounce has come back later.
 pub(super) struct ProvenFailure {
     pub(super) address: EmailAddress,
-    /// The key for the new trail step, which follows the step of the delivery.
+    /// The store key under which the bounce is added to the message's delivery history, after the entry for the delivery.
     pub(super) step: TrailKey,
     pub(super) delivered: Timestamp,
     pub(super) reporter: IpAddr,
@@ -83,25 +83,25 @@ pub(super) struct ProvenFailure {
     pub(super) may_suppress: bool,
 }
 
-/// Facts from a message's trail about the server that accepted the message.
-struct Receipt<'t> {
+/// Facts from a message's trail (delivery history) about the server that accepted the message.
+struct AcceptingServer<'t> {
     host: &'t str,
     address: IpAddr,
     queue_id: Option<&'t str>,
-    /// Whether the server is the provider of a connected account, which a user has chosen. Bounces from such a server must not
-    /// suppress an address for the whole tenant.
+    /// Whether the server is the provider of a connected (external) account, which a user has chosen. Bounces from such a server
+    /// must not suppress an address for the whole tenant.
     is_provider: bool,
 }
 
 impl Bounce {
-    /// Checks each failure that the bounce claims against the original message's trail. Returns `None` if the bounce is not about a
-    /// message of this tenant, or not addressed to that message's sender. Does blocking reads of the store.
-    pub(super) fn prove(
+    /// Checks each failure that the bounce claims against the original message's trail (delivery history). Returns `None` if the
+    /// bounce is not about a message of this tenant, or not addressed to that message's sender. Does blocking reads of the store.
+    pub(super) fn verify_reported_failures(
         &self,
         view: &View,
         client: IpAddr,
         report: &FailureReport,
-    ) -> Result<Option<Findings>, Problem> {
+    ) -> Result<Option<BounceFindings>, Problem> {
         let Some(sent) = self
             .find_message(view, report)?
             .filter(|sent| self.is_for_sender(sent))
@@ -117,13 +117,12 @@ impl Bounce {
             };
             let steps = sent.steps.iter().filter(|(key, _)| key.recipient == Some(number));
             match steps.max_by_key(|(key, _)| key.step) {
-                Some(last) => {
-                    failures.extend(self.prove_failure(client, report, &sent, address, failure, last))
-                }
+                Some(last) => failures
+                    .extend(self.verify_reported_failure(client, report, &sent, address, failure, last)),
                 None => is_early = true,
             }
         }
-        Ok(Some(Findings {
+        Ok(Some(BounceFindings {
             sent,
             failures,
             is_early,
@@ -139,7 +138,8 @@ impl Bounce {
             }
         }
 
-        // Some smart hosts remove our Received field, which holds the id. Then search the newest trails for the quoted Message-ID.
+        // Some smart hosts remove our Received field, which holds the id. Then search the newest trails (delivery histories) for
+        // the quoted Message-ID.
         let Some(wanted) = report.message_id() else {
             return Ok(None);
         };
@@ -174,7 +174,7 @@ impl Bounce {
 
     /// Checks one claimed failure. The writer of the bounce must have seen the message, and must be either the accepting server or
     /// the only party who could know the quoted ids.
-    fn prove_failure(
+    fn verify_reported_failure(
         &self,
         client: IpAddr,
         report: &FailureReport,
@@ -183,14 +183,14 @@ impl Bounce {
         failure: &ReportedFailure,
         (key, last): &(TrailKey, TrailStep),
     ) -> Option<ProvenFailure> {
-        let receipt = Receipt::of(last)?;
+        let receipt = AcceptingServer::of(last)?;
         let is_from_server = self.is_from_server(client, report, &receipt, &sent.sender, address);
         let has_queue_id = receipt.queue_id.is_some_and(|id| report.contains(id));
         // A quoted Message-ID proves nothing, because replies and archives repeat it. Only our own id or the other server's queue
         // id counts.
         let has_seen_message = report.ids.contains(&sent.id) || has_queue_id;
-        // Knowing the id proves something only for submitted mail with one recipient. The sender of forwarded mail knows the id
-        // too, from our SMTP reply.
+        // Our id of the message identifies the bounce's writer only for submitted mail with one recipient. The sender of forwarded
+        // mail knows that id too, from our SMTP reply.
         let is_only_witness = (sent.recipients.len() == 1 && sent.login.is_some())
             || (has_queue_id && sent.count_with_queue_id(receipt.queue_id) == 1);
         if !has_seen_message || !(is_from_server || is_only_witness) {
@@ -227,12 +227,12 @@ impl Bounce {
         &self,
         client: IpAddr,
         report: &FailureReport,
-        receipt: &Receipt<'_>,
+        receipt: &AcceptingServer<'_>,
         sender: &EmailAddress,
         recipient: &EmailAddress,
     ) -> bool {
-        // From must name a mail system. The IP address alone is not enough: ordinary users of that server send from the same
-        // address, and so does everybody if the server is our gateway.
+        // The bounce's From must be an address such as MAILER-DAEMON. The IP address alone is not enough: ordinary users of that
+        // server send from the same address, and so does everybody if the server is our gateway.
         if !report.author.as_ref().is_none_or(is_mail_system) {
             return false;
         }
@@ -250,8 +250,8 @@ impl Bounce {
         );
         sites.push(server);
 
-        // Each customer domain of a provider has a postmaster, so the From domain must belong to the sender, the recipient or the
-        // accepting server.
+        // Any customer of a provider can send as the postmaster of their own domain. So the bounce's From domain must belong to the
+        // original sender, the recipient or the accepting server.
         let is_concerned = report.author.as_ref().is_none_or(|author| {
             author.domain() == sender.domain() || sites.contains(&site_of(&author.domain().to_string()))
         });
@@ -293,13 +293,17 @@ impl SentMessage {
     }
 
     fn count_with_queue_id(&self, queue_id: Option<&str>) -> usize {
-        let receipts = self.steps.iter().filter_map(|(_, step)| Receipt::of(step));
+        let receipts = self
+            .steps
+            .iter()
+            .filter_map(|(_, step)| AcceptingServer::of(step));
         receipts.filter(|receipt| receipt.queue_id == queue_id).count()
     }
 }
 
-impl<'t> Receipt<'t> {
-    /// Parses a delivery step of the form `host [address] (…) replied: 250 …`. Returns `None` for other steps of the trail.
+impl<'t> AcceptingServer<'t> {
+    /// Parses a delivery step of the form `host [address] (…) replied: 250 …`. Returns `None` for other steps of the trail
+    /// (delivery history).
     fn of(step: &'t TrailStep) -> Option<Self> {
         let TrailEvent::Settled(Settlement::Delivered { reply }) = &step.event else {
             return None;

@@ -12,10 +12,10 @@ use search::transfer::TransferDecoder;
 use smtp::client::{ClientPhase, ReplyReader};
 use store::record::trail::MAX_TRAIL_RECIPIENTS;
 
-use crate::replies::judge;
+use crate::replies::classify_refusal;
 
 /// The maximum number of quoted message ids that are looked up for one bounce.
-const MAX_IDS: usize = 8;
+const MAX_QUOTED_IDS: usize = 8;
 
 /// How much of a bounce's body is searched for the plain-text formats of Exim and qmail.
 const MAX_EXPLANATION_BYTES: usize = 8 << 10;
@@ -25,7 +25,8 @@ const UNKNOWN_CAUSE: EnhancedCode = EnhancedCode::new(5, 0, 0);
 /// The claims of a parsed bounce, which are not verified yet.
 pub(super) struct FailureReport {
     failures: Vec<ReportedFailure>,
-    /// The ids in our own format that the returned Received and Message-ID fields contain, from top to bottom.
+    /// This server's queue ids that the bounce quotes in the Received and Message-ID fields of the returned message, from top to
+    /// bottom.
     pub(super) ids: Vec<MessageId>,
     /// The From address of the bounce, if that address has a domain.
     pub(super) author: Option<EmailAddress>,
@@ -70,8 +71,8 @@ impl FailureReport {
         let author = PostHeader(header).author();
         let failures = match status {
             Some(status) => failures_in_dsn(&status),
-            // Without a status part, parse the text only if a mail system wrote it. A vacation reply has the envelope of a bounce
-            // too, and can contain any text.
+            // Without a `message/delivery-status` part, parse the text only if an address such as MAILER-DAEMON wrote it. A
+            // vacation reply has the envelope of a bounce too, and can contain any text.
             None if author.as_ref().is_none_or(is_mail_system) => failures_in_plain_text(
                 header,
                 body.get(..body.floor_char_boundary(MAX_EXPLANATION_BYTES))?,
@@ -117,7 +118,7 @@ impl ReportedFailure {
     /// The status code of the failure, judged as if the quoted reply had been given to RCPT in an SMTP session.
     pub(super) fn status(&self) -> EnhancedCode {
         match ReplyReader::default().receive(format!("{}\n", self.reply()).as_bytes()) {
-            Ok((_, Some(reply))) => judge(ClientPhase::Recipient, &reply, true).status,
+            Ok((_, Some(reply))) => classify_refusal(ClientPhase::Recipient, &reply, true).status,
             _ => UNKNOWN_CAUSE,
         }
     }
@@ -305,7 +306,7 @@ fn ids_in(body: &str) -> Vec<MessageId> {
         .filter(|(label, _)| label.eq_ignore_ascii_case("id"));
     labelled
         .filter_map(|(_, id)| id.parse().ok())
-        .take(MAX_IDS)
+        .take(MAX_QUOTED_IDS)
         .collect()
 }
 

@@ -68,7 +68,7 @@ pub use recent::{RecentAccounts, RecentDeliveries};
 pub use scripts::CompiledScripts;
 
 /// After this many crashes, a message is appended without parsing it and without running scripts, because either may be the cause.
-const MAX_CRASHES_SCANNING: u32 = 2;
+const MAX_CRASHES_WITH_PARSING: u32 = 2;
 
 /// After this many crashes, a message is held for an administrator.
 const MAX_CRASHES: u32 = 4;
@@ -91,7 +91,8 @@ pub enum Msg {
         /// How many delivery actors have died while handling this message, including actors that were killed.
         crashes: u32,
     },
-    /// The pause after an overload is over: submit the command again that the store refused.
+    /// The store was overloaded and refused the delivery's command. The backoff has now passed, so the actor submits that command
+    /// again.
     ProposeAgain,
 }
 
@@ -189,21 +190,21 @@ struct DeliveryAttempt {
     text: Option<Bytes>,
     /// The spool records of the message and of the recipient.
     spool: SpoolView,
-    restrictions: Restrictions,
+    restrictions: RerunRestrictions,
     /// The lock on the account's calendars, held from the first read of a calendar until the attempt ends.
     calendar_lock: OnceCell<[OwnedSemaphorePermit; 2]>,
 }
 
 impl DeliveryAttempt {
     /// Returns the message's original date and flags if it was fetched from a connected (external) account.
-    fn fetched(&self) -> Option<FetchedMark> {
+    fn fetch_metadata(&self) -> Option<FetchedMark> {
         FetchedMark::of_fields(&self.spool.message.screening.fields)
     }
 }
 
 /// The verdicts of the spam filters and sender rules about a message, for one account.
 #[derive(Clone)]
-struct Findings {
+struct SpamFindings {
     /// Return-Path, X-Original-To, Delivered-To, and the other header fields that are added only to this account's copy.
     private_fields: String,
     /// The reason why the message is junk, or `None` if it is not junk.
@@ -214,9 +215,10 @@ struct Findings {
     is_report: bool,
 }
 
-/// The features that an attempt leaves out when it runs again, after the store has rejected its earlier commands.
+/// The optional steps (scripts, outgoing mail, calendar change, category) that a delivery skips when it is repeated because the
+/// store has rejected its command.
 #[derive(Clone, Default)]
-struct Restrictions {
+struct RerunRestrictions {
     reruns: u32,
     /// If set, Sieve scripts may not send mail, for this reason.
     no_sending: Option<String>,
@@ -347,7 +349,7 @@ impl State {
             pauses: 0,
             text,
             spool: view,
-            restrictions: Restrictions::default(),
+            restrictions: RerunRestrictions::default(),
             calendar_lock: OnceCell::new(),
         })))
     }
@@ -365,15 +367,15 @@ impl State {
             recipients: vec![attempt.recipient.number],
         };
         if let Some(hold) = scheduled::hold_if_stopped(&args.node, &args.directory, attempted).await {
-            return Ok(self.settle(attempt, hold?, None));
+            return Ok(self.build_settle_command(attempt, hold?, None));
         }
         if attempt.crashes.count >= MAX_CRASHES {
-            return Ok(self.settle(attempt, attempt.crashes.hold(), None));
+            return Ok(self.build_settle_command(attempt, attempt.crashes.hold(), None));
         }
 
         if late_bounce::has_bounce_envelope(message)
-            && attempt.fetched().is_none()
-            && attempt.deaths < MAX_CRASHES_SCANNING
+            && attempt.fetch_metadata().is_none()
+            && attempt.deaths < MAX_CRASHES_WITH_PARSING
         {
             let SpoolView { recipient, blob, .. } = &attempt.spool;
             Box::pin(late_bounce::record_failures(
@@ -389,7 +391,7 @@ impl State {
 
         match &attempt.spool.recipient.route {
             Route::Local(account) => self.append(attempt, *account).await,
-            Route::Discard => Ok(self.settle(attempt, discarded_by_route(), None)),
+            Route::Discard => Ok(self.build_settle_command(attempt, discarded_by_route(), None)),
             Route::Tenant(_) => Box::pin(self.copy_to_tenant(attempt)).await,
             Route::List | Route::Members { .. } => Box::pin(self.deliver_to_list(attempt)).await,
             Route::Remote(_) | Route::Forward { .. } | Route::Webhook(_) | Route::Archive(_) => {
@@ -411,16 +413,18 @@ impl State {
             return Err(self.explain_missing_inbox(account).await.into());
         };
 
-        // Collect the verdicts and the header fields that only this account's copy gets.
+        // Collect the spam verdicts and the header fields that only this account's copy gets.
         let mut findings = self.judge_for_account(attempt, account, owner).await?;
         if directory
             .tenant_of_mask(&attempt.spool.recipient.address)
             .is_some()
         {
-            findings.private_fields += &Box::pin(self.record_masked(attempt, account)).await?;
+            findings.private_fields +=
+                &Box::pin(self.record_mail_to_masked_address(attempt, account)).await?;
         }
         if masks::may_be_from_mask(&directory, &attempt.spool.message) {
-            findings.private_fields += &Box::pin(self.writer_fields(attempt, &directory, account)).await?;
+            findings.private_fields +=
+                &Box::pin(self.mask_owner_fields(attempt, &directory, account)).await?;
         }
         if directory.has_sender_rules() {
             Box::pin(self.apply_sender_rules(attempt, &directory, account, &mut findings)).await?;
@@ -436,7 +440,7 @@ impl State {
             || findings.junk.is_some()
             || findings.is_report
             || has_scripts
-            || attempt.fetched().is_some();
+            || attempt.fetch_metadata().is_some();
         if needs_filter {
             return Box::pin(self.filter(attempt, account, findings)).await;
         }
@@ -494,7 +498,7 @@ impl State {
     }
 
     /// Composes the Received field for a copy of the message that this server passes on internally.
-    fn trace_field(&self, attempt: &DeliveryAttempt, id: MessageId, to: &EmailAddress) -> String {
+    fn compose_received_field(&self, attempt: &DeliveryAttempt, id: MessageId, to: &EmailAddress) -> String {
         let trace = Received {
             helo: b"",
             peer: None,

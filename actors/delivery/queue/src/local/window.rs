@@ -134,7 +134,8 @@ impl ActiveWindow {
         })
     }
 
-    /// Returns whether a recipient was turned away by the full window since the last call, and resets that flag.
+    /// Returns whether a recipient was turned away because the in-memory set of recipients was full since the last call, and resets
+    /// that flag.
     pub(super) fn take_overflow(&mut self) -> bool {
         std::mem::take(&mut self.has_overflowed)
     }
@@ -144,7 +145,8 @@ impl ActiveWindow {
         self.limit
     }
 
-    /// Whether at least half of the window is free, so that reading the due index is worthwhile.
+    /// Whether the in-memory set of recipients is at most half full, so that reading more due recipients from the store is
+    /// worthwhile.
     pub(super) fn has_room(&self) -> bool {
         self.recipients.len() <= self.limit / 2
     }

@@ -1,5 +1,5 @@
-//! Tracks the sites that refuse our mail for a fault that only the operator can fix: the SPF, DKIM or DMARC setup of one of our
-//! domains, or the reverse DNS (PTR) of one of our IP addresses. The command `today` and the alerts show these refusals.
+//! Tracks the receiving sites that refuse our mail for a fault that only the operator can fix: the SPF, DKIM or DMARC setup of one
+//! of our domains, or the reverse DNS (PTR) of one of our IP addresses. The command `today` and the alerts show these refusals.
 //!
 //! A refusal ends when the site accepts mail of that domain or from that address, or when it has not been repeated for three days.
 //! Any server can claim such a fault, so a small site raises alerts for only a few domains and addresses.
@@ -24,12 +24,13 @@ use super::saved_refusals::{SavedRefusals, is_current, read_current};
 use crate::{attempt::truncate_for_record, replies::RefusalCause, schedule::is_waiting};
 
 /// The key prefix of saved authentication refusals. The rest of each key is `SITE CAUSE SUBJECT`.
-const PREFIX: &str = "unauthenticated/";
+const STORE_KEY_PREFIX: &str = "unauthenticated/";
 
 /// For this long after a refusal, a repetition is not saved again, and an IP address refused for its reverse DNS is avoided.
-const HOLD_TIME: Duration = Duration::from_hours(1);
+const RECENT_REFUSAL_PERIOD: Duration = Duration::from_hours(1);
 
-/// A site that is not a large provider can raise alerts for at most this many of our domains, and this many of our IP addresses.
+/// A receiving site that is not a large provider can raise alerts for at most this many of our domains, and this many of our IP
+/// addresses.
 const MAX_SUBJECTS_OF_SMALL_SITE: usize = 2;
 
 /// The domain suffixes of the mail servers of large providers. Outlook.com must come first, because its servers are in the same
@@ -64,9 +65,9 @@ pub struct AuthenticationRefusal {
     pub site: String,
     /// Our domain whose authentication failed or, for a reverse DNS failure, our IP address.
     pub subject: String,
-    /// When the site refused the mail. Repetitions within the following hour are not recorded.
+    /// When the receiving site refused the mail. Repetitions within the following hour are not recorded.
     pub at: Timestamp,
-    /// The SMTP reply with which the site refused the mail.
+    /// The SMTP reply with which the receiving site refused the mail.
     pub reply: String,
     cause: RefusalCause,
 }
@@ -76,7 +77,7 @@ pub struct AuthenticationRefusal {
 /// # Errors
 /// Fails if the store cannot be read.
 pub fn current_refusals(view: &View, now: Timestamp) -> Result<Vec<AuthenticationRefusal>, StoreError> {
-    let saved = read_current(view, PREFIX, now)?.into_iter();
+    let saved = read_current(view, STORE_KEY_PREFIX, now)?.into_iter();
     Ok(saved
         .filter_map(|(name, record)| AuthenticationRefusal::read(&name, record))
         .collect())
@@ -155,7 +156,7 @@ pub(super) struct AuthenticationRefusals(SavedRefusals);
 
 impl Default for AuthenticationRefusals {
     fn default() -> Self {
-        Self(SavedRefusals::new(PREFIX))
+        Self(SavedRefusals::new(STORE_KEY_PREFIX))
     }
 }
 
@@ -168,7 +169,7 @@ impl AuthenticationRefusals {
         self.0.is_empty()
     }
 
-    /// All recorded refusals by the site to which `host` belongs, including expired refusals.
+    /// All recorded refusals by the receiving site to which `host` belongs, including expired refusals.
     pub(super) fn of_site(&self, host: &str) -> Vec<AuthenticationRefusal> {
         let saved = self.0.starting_with(&format!("{} ", site_name(host))).into_iter();
         saved
@@ -176,7 +177,8 @@ impl AuthenticationRefusals {
             .collect()
     }
 
-    /// Whether the site of `host` has refused `subject` for this cause within the last [`HOLD_TIME`].
+    /// Whether the receiving site of `host` has refused `subject` (one of our domains or IP addresses) for this cause within the
+    /// last [`RECENT_REFUSAL_PERIOD`].
     pub(super) fn was_refused_recently(
         &self,
         host: &str,
@@ -188,9 +190,9 @@ impl AuthenticationRefusals {
         record.is_some_and(|record| is_waiting(record.since, record.until, now))
     }
 
-    /// Records a refusal, and returns whether it was saved. A repetition within [`HOLD_TIME`] is not saved, and neither is a
-    /// refusal beyond a small site's limit.
-    pub(super) async fn note_refusal(
+    /// Records a refusal, and returns whether it was saved. A repetition within [`RECENT_REFUSAL_PERIOD`] is not saved, and neither
+    /// is a refusal by a small site that has already refused [`MAX_SUBJECTS_OF_SMALL_SITE`] of our domains or addresses.
+    pub(super) async fn record_refusal(
         &self,
         node: &Node,
         host: &str,
@@ -200,7 +202,8 @@ impl AuthenticationRefusals {
         now: Timestamp,
     ) -> bool {
         let site = site_name(host);
-        if self.was_refused_recently(host, cause, subject, now) || !self.has_room(&site, cause, subject, now)
+        if self.was_refused_recently(host, cause, subject, now)
+            || !self.may_raise_alert(&site, cause, subject, now)
         {
             return false;
         }
@@ -210,7 +213,7 @@ impl AuthenticationRefusals {
             connections: 0,
             failures: 1,
             since: now,
-            until: now + HOLD_TIME,
+            until: now + RECENT_REFUSAL_PERIOD,
             why: Reason::new(ReasonKind::Refused, truncate_for_record(reply.to_owned())),
         };
         self.0
@@ -219,7 +222,7 @@ impl AuthenticationRefusals {
         true
     }
 
-    /// Deletes a refusal, because its site has now accepted mail of the same domain or from the same IP address.
+    /// Deletes a refusal, because its receiving site has now accepted mail of the same domain or from the same IP address.
     pub(super) async fn end(&self, node: &Node, refusal: &AuthenticationRefusal) {
         let AuthenticationRefusal { site, subject, .. } = refusal;
         if self
@@ -231,8 +234,8 @@ impl AuthenticationRefusals {
         }
     }
 
-    /// Whether a site may still raise an alert for this domain or IP address, given [`MAX_SUBJECTS_OF_SMALL_SITE`].
-    fn has_room(&self, site: &str, cause: RefusalCause, subject: &str, now: Timestamp) -> bool {
+    /// Whether a receiving site may still raise an alert for this domain or IP address, given [`MAX_SUBJECTS_OF_SMALL_SITE`].
+    fn may_raise_alert(&self, site: &str, cause: RefusalCause, subject: &str, now: Timestamp) -> bool {
         if LARGE_PROVIDER_DOMAINS.contains(&site) {
             return true;
         }

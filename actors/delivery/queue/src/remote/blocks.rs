@@ -1,4 +1,4 @@
-//! Tracks the sites that block this server's IP address, for example because it is on a DNS blocklist.
+//! Tracks the receiving sites that block this server's IP address, for example because it is on a DNS blocklist.
 //!
 //! A block begins with such a refusal, and ends when the site accepts a message. Meanwhile, mail that may take the fallback route
 //! is offered to the site only at the intervals of `queue.retry`. Blocks are saved, so that every node can show them.
@@ -35,27 +35,29 @@ use crate::{
 };
 
 /// The key prefix of saved IP blocks. The rest of each key is the name of the blocking site.
-const PREFIX: &str = "blocked/";
+const STORE_KEY_PREFIX: &str = "blocked/";
 
-/// For this long after a saved block, a further refusal of mail that a stranger has caused is not saved.
-const REPEAT_TIME: Duration = Duration::from_hours(1);
+/// Limits writes to the store: for this long after a block of our IP address was saved, the block is not saved again for refused
+/// mail that outsiders can cause, such as forwarded mail and bounces.
+const MIN_SAVE_INTERVAL: Duration = Duration::from_hours(1);
 
-/// The blocks of this server's IP address, by site. In each record, `since` is the time of the last refusal, and `until` is the
-/// time of the next direct attempt. `failures` does not count refusals of mail that strangers have caused.
+/// The blocks of this server's IP address, by receiving site. In each record, `since` is the time of the last refusal, and `until`
+/// is the time of the next direct attempt. `failures` does not count refusals of mail that strangers have caused.
 pub(super) struct Blocks(SavedRefusals);
 
 impl Default for Blocks {
     fn default() -> Self {
-        Self(SavedRefusals::new(PREFIX))
+        Self(SavedRefusals::new(STORE_KEY_PREFIX))
     }
 }
 
-/// Reads the sites that currently block this server's IP address, each with its last refusal. Does blocking reads of the store.
+/// Reads the receiving sites that currently block this server's IP address, each with its last refusal. Does blocking reads of the
+/// store.
 ///
 /// # Errors
 /// Fails if the store cannot be read.
 pub fn current_blocks(view: &View, now: Timestamp) -> Result<Vec<(String, SiteLimit)>, StoreError> {
-    read_current(view, PREFIX, now)
+    read_current(view, STORE_KEY_PREFIX, now)
 }
 
 impl Blocks {
@@ -72,7 +74,7 @@ impl Blocks {
     }
 
     /// Records that the server `host` has refused our IP address, and sets the time of the next direct attempt.
-    pub(super) async fn note_refusal(
+    pub(super) async fn record_refusal(
         &self,
         node: &Node,
         config: &Config,
@@ -102,9 +104,9 @@ impl Blocks {
         self.0.insert(node, &site, block).await;
     }
 
-    /// Records that the server `host` has refused our IP address for mail that a stranger has caused. The record is only for
-    /// display, and diverts no mail.
-    pub(super) async fn note_refusal_of_strangers_mail(
+    /// Records that the server `host` has refused our IP address for mail that outsiders can cause, such as forwarded mail and
+    /// bounces. The record is only for display, and diverts no mail.
+    pub(super) async fn record_refusal_of_strangers_mail(
         &self,
         node: &Node,
         target: &Target,
@@ -120,7 +122,7 @@ impl Blocks {
         let site = site_name(target, host);
         let last = self.0.get(&site);
         if let Some(last) = &last
-            && is_waiting(last.since, last.until.max(last.since + REPEAT_TIME), now)
+            && is_waiting(last.since, last.until.max(last.since + MIN_SAVE_INTERVAL), now)
         {
             return;
         }
@@ -136,8 +138,8 @@ impl Blocks {
         self.0.insert(node, &site, block).await;
     }
 
-    /// Ends the block by a site, if there is one, because the site's server `host` has accepted a message.
-    pub(super) async fn note_acceptance(&self, node: &Node, target: &Target, host: &str) {
+    /// Ends the block by a receiving site, if there is one, because the site's server `host` has accepted a message.
+    pub(super) async fn end_block(&self, node: &Node, target: &Target, host: &str) {
         if self.0.is_empty() {
             return;
         }

@@ -27,7 +27,7 @@ use super::{
     target::{Target, Unreachable},
 };
 use crate::{
-    replies::{Judgement, is_throttled, judge},
+    replies::{ClassifiedRefusal, classify_refusal, is_throttled},
     secret_links::redact_secret_links,
 };
 
@@ -43,7 +43,7 @@ pub(crate) struct Connection {
     stream: Socket,
     input: Box<[u8; READ_BUFFER_BYTES]>,
     clock: Clock,
-    /// The server's name and IP address in the form `host [address]`, for trails and logs.
+    /// The server's name and IP address in the form `host [address]`, for trails (delivery histories) and logs.
     pub(super) server: String,
     pub(super) host: String,
     pub(super) address: IpAddr,
@@ -58,7 +58,7 @@ pub(crate) struct Connection {
     /// The error text, once the session has failed.
     failure: Option<String>,
     /// The classification of the refusal with which the server ended the session, if it did.
-    pub(super) last_refusal: Option<Judgement>,
+    pub(super) last_refusal: Option<ClassifiedRefusal>,
     /// Whether the session ended at RCPT or DATA. That may be the server's reaction to one address, and not a fault of the server.
     pub(super) has_failed_after_mail: bool,
     /// Whether the connection has carried a message with a [secret link](crate::secret_links). Such a connection carries no further
@@ -69,7 +69,8 @@ pub(crate) struct Connection {
 /// Identifies connections that are interchangeable: messages with equal keys can use the same connection.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct ConnectionKey {
-    /// The target, with the MX host in place of the recipient domain, because many domains share one MX host.
+    /// The destination and the connection settings, with the MX host in place of the recipient domain, because many domains share
+    /// one MX host.
     target: Target,
     tls: TlsRequirement,
 }
@@ -98,7 +99,7 @@ fn tls_error(error: TlsFailure) -> (HostError, ReasonKind) {
 pub(super) struct ConnectionSecurity {
     /// Whether the server's identity is verified as REQUIRETLS demands. RFC 8689 §4.2.1
     pub(super) is_proven: bool,
-    /// A description of the encryption, for the trails of messages.
+    /// A description of the encryption, for the trails (delivery histories) of messages.
     pub(super) shown: String,
     /// Why the connection does not meet the domain's TLS policy, for TLS reports. Without a policy, any TLS is enough.
     failure: Option<TlsFailure>,
@@ -273,7 +274,7 @@ impl Connection {
         !self.has_begun && self.client.phase() == ClientPhase::Idle
     }
 
-    /// The reason why the session has ended, for trails and logs.
+    /// The reason why the session has ended, for trails (delivery histories) and logs.
     pub(super) fn failure(&self) -> &str {
         self.failure.as_deref().unwrap_or("the connection was closed")
     }
@@ -295,7 +296,8 @@ impl Connection {
     ) -> Vec<RecipientResult> {
         self.messages += 1;
         self.has_begun = false;
-        // Redact replies from the envelope onwards, because the server may remember the secret link from an earlier attempt.
+        // If the message contains a secret link (such as a password reset link), hide the text of all replies, beginning with those
+        // to MAIL and RCPT: the server may quote the link from an earlier attempt.
         self.has_secret_link |= text.has_secret_link;
         let next = next.filter(|_| !self.has_secret_link);
 
@@ -306,12 +308,12 @@ impl Connection {
                     while !self.has_begun
                         && let Some(event) = self.poll()
                     {
-                        self.note_failure(&event);
+                        self.record_failure(&event);
                     }
                     return results;
                 }
                 event @ ClientEvent::Failed(..) => {
-                    self.note_failure(&event);
+                    self.record_failure(&event);
                     return vec![Err(DeliveryFailure::Unsent); count];
                 }
                 ClientEvent::Ready | ClientEvent::StartTls => {}
@@ -319,12 +321,12 @@ impl Connection {
         }
     }
 
-    fn note_failure(&mut self, event: &ClientEvent) {
+    fn record_failure(&mut self, event: &ClientEvent) {
         if let ClientEvent::Failed(phase, error) = event {
             self.failure = Some(format!("{phase}: {error}"));
             self.has_failed_after_mail = matches!(phase, ClientPhase::Recipient | ClientPhase::Data);
             if let ClientError::Refused(reply) = error {
-                self.last_refusal = Some(judge(*phase, reply, false));
+                self.last_refusal = Some(classify_refusal(*phase, reply, false));
             }
         }
     }
@@ -372,7 +374,8 @@ impl Connection {
             self.client.text(&lines, self.clock.tick());
         }
 
-        // Confirm leadership before the end marker. If another node has become the leader, that node will send the message too.
+        // Confirm that this node is still the cluster's leader before sending the final dot. If another node has become the leader,
+        // that node will send the message too.
         if !permit.confirm().await {
             return self.client.disconnected();
         }
@@ -483,8 +486,8 @@ fn classify_greeting_failure(
             return tls_error(TlsFailure::Handshake(error.to_string().into()));
         }
         ClientError::Refused(reply) if is_throttled(phase, reply) => ReasonKind::Throttled,
-        // A login failure at a connected account's provider bounces the message, so a temporary (4xx) refusal must not count as a
-        // login failure.
+        // A login failure at a connected (external) account's provider bounces the message, so a temporary (4xx) refusal must not
+        // count as a login failure.
         ClientError::LoginRefused(reply) if target.is_provider && reply.code < 500 => ReasonKind::Refused,
         ClientError::LoginNotOffered if target.is_provider => ReasonKind::Unsupported,
         ClientError::LoginNotOffered | ClientError::LoginRefused(_) | ClientError::LoginUnproven => {

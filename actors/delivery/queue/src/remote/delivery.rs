@@ -52,10 +52,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use self::{mail::DueMail, record::Proposed};
+use self::{mail::DueMail, record::SubmittedResult};
 use super::{
     Msg,
-    lanes::{Connecting, Lane},
+    lanes::{ConnectingFlag, Lane},
     pool::{ConnectionPool, Lease},
     routing::{self, MailServers},
     target::{NextHop, RouteFacts, Unreachable},
@@ -87,12 +87,13 @@ pub(super) struct Delivery {
     pub(super) tenant: TenantId,
     pub(super) domain: DomainName,
     pub(super) lane: Lane,
-    /// Keeps the lane's next delivery from starting until this delivery has a connection.
-    pub(super) connecting: Connecting,
-    /// The supervision path of the domain's queue, which is recorded in the trails of messages.
+    /// Keeps the next delivery for the same kind of mail (submitted or forwarded) from starting until this delivery has a
+    /// connection.
+    pub(super) connecting: ConnectingFlag,
+    /// The supervision path of the domain's queue, which is recorded in the trails (delivery histories) of messages.
     pub(super) actor: Arc<str>,
-    /// The domain's current pause, if any. During a pause no connection is made, and only recipients that need a delay notice or a
-    /// bounce are settled.
+    /// The domain's current pause, if any. During a pause no connection is made, and a result is recorded only for recipients that
+    /// need a delay notice or a bounce.
     pub(super) pause: Option<Pause>,
     /// The crash counts of those messages in the batch that have crashed a delivery before.
     pub(super) crashes: HashMap<MessageId, Crashes>,
@@ -105,7 +106,7 @@ pub(super) struct Delivery {
 /// The result of a delivery task, which tells the queue what to do with the task's messages.
 #[derive(Default)]
 pub struct DeliverySummary {
-    /// The lane from which the delivery has taken its messages.
+    /// The waiting list (submitted or forwarded mail) from which the delivery has taken its messages.
     pub(super) lane: Lane,
     /// Messages that were not tried, because they turned out to belong in [`Lane::Forwarded`].
     pub(super) forwarded: Vec<MessageId>,
@@ -138,7 +139,7 @@ impl DeliverySummary {
 }
 
 /// The mutable state that a delivery carries from one message to the next.
-struct Progress {
+struct DeliveryProgress {
     permit: SendPermit,
     lease: Option<Lease>,
     /// The domain's most recent pause, which is cleared once a server has been reached.
@@ -149,9 +150,11 @@ struct Progress {
     was_blocked: bool,
     /// Whether a second server of the domain has failed too. Later messages then do not wait for a second server.
     has_other_server_failed: bool,
-    /// The retry time of the current message, if a site's pause holds back only this kind of mail and not the whole domain.
+    /// The retry time of the current message, if a receiving site's pause holds back only this kind of mail and not the whole
+    /// domain.
     held_until: Option<Timestamp>,
-    /// The site limits for which the domain or some of its messages now wait, by the name of the limit.
+    /// The pauses of receiving sites for which the domain or some of its messages now wait, by the store key of the pause. The
+    /// queue is woken if such a pause ends early.
     awaited: HashMap<String, AwaitedLimit>,
 }
 
@@ -164,7 +167,7 @@ enum AttemptEnd {
     /// Nothing can be sent now, so the delivery ends and leaves its remaining messages to the queue.
     Stopped,
     /// The attempt is finished, and these results have been submitted to the store.
-    Proposed(Vec<Proposed>),
+    Proposed(Vec<SubmittedResult>),
 }
 
 /// The result of an attempt for one recipient. With `None` the recipient stays unchanged, and no attempt is counted.
@@ -211,7 +214,7 @@ impl Delivery {
             mails.retain(|mail| !mail.is_caused_by_stranger);
         }
 
-        let mut progress = Progress {
+        let mut progress = DeliveryProgress {
             permit,
             lease: None,
             pause,
@@ -288,15 +291,15 @@ impl Delivery {
             && next.message.options.hold.is_none()
     }
 
-    /// Ends a delivery: returns its connection to the pool, waits until the store has the results of the `tried` messages, and
-    /// registers the queue with the site limits for which its mail now waits.
+    /// Ends a delivery: returns its connection to the pool, waits until the store has the results of the `tried` messages, and asks
+    /// for the queue to be woken if a receiving site's pause that holds its mail back ends early.
     async fn finish(
         &self,
-        progress: Progress,
+        progress: DeliveryProgress,
         untried: VecDeque<DueMail>,
-        tried: Vec<(DueMail, Vec<Proposed>)>,
+        tried: Vec<(DueMail, Vec<SubmittedResult>)>,
     ) -> DeliverySummary {
-        let Progress {
+        let DeliveryProgress {
             lease,
             mut summary,
             permit,
@@ -309,7 +312,7 @@ impl Delivery {
         }
 
         for (mail, proposed) in tried {
-            self.confirm_all(&mail, proposed, &mut summary).await;
+            self.wait_for_all_commits(&mail, proposed, &mut summary).await;
         }
         for limit in awaited.into_values() {
             Box::pin(self.pool.add_waiter(self.tenant, &self.domain, limit)).await;
@@ -332,15 +335,20 @@ impl Delivery {
     /// message.
     ///
     /// The first case that applies decides: a hold (for crashes or forwarded junk), a webhook, stopped scheduled mail, a paused
-    /// domain, a connected account's provider, and otherwise the message's route.
-    async fn attempt(&self, mail: &DueMail, next: Option<&DueMail>, progress: &mut Progress) -> AttemptEnd {
+    /// domain, a connected (external) account's provider, and otherwise the message's route.
+    async fn attempt(
+        &self,
+        mail: &DueMail,
+        next: Option<&DueMail>,
+        progress: &mut DeliveryProgress,
+    ) -> AttemptEnd {
         let started = Instant::now();
         let crashes = self.crashes.get(&mail.id);
         let is_for_archive =
             matches!(mail.recipients.first(), Some((_, first)) if matches!(first.route, Route::Archive(_)));
 
         let outcomes = if let Some(crashes) = crashes.filter(|it| it.count >= MAX_CRASHES) {
-            mail.for_all(Ok(crashes.hold()))
+            mail.same_outcome_for_all(Ok(crashes.hold()))
         } else if let Some(holds) = self.hold_junk(mail) {
             holds
         } else if let Some(id) = webhook_of(&self.domain) {
@@ -355,9 +363,9 @@ impl Delivery {
             && let Some(hold) =
                 scheduled::hold_if_stopped(&self.node, &self.directory, self.attempted_mail(mail)).await
         {
-            mail.for_all(hold)
+            mail.same_outcome_for_all(hold)
         } else if let Some(pause) = &self.pause {
-            self.settle_late(mail, &pause.why)
+            self.outcomes_during_pause(mail, &pause.why)
         } else if is_provider_queue(&self.domain) {
             return Box::pin(self.send_through_provider(mail, &mut progress.permit)).await;
         } else {
@@ -384,7 +392,7 @@ impl Delivery {
                 },
                 Ok(NextHop::Maildir(_)) if !progress.permit.confirm().await => return AttemptEnd::Stopped,
                 Ok(NextHop::Maildir(template)) => Box::pin(self.write_maildirs(mail, template)).await,
-                Ok(NextHop::Discard) => mail.for_all(Ok(discarded_by_route())),
+                Ok(NextHop::Discard) => mail.same_outcome_for_all(Ok(discarded_by_route())),
                 Err(error) => Box::pin(self.handle_unreachable(mail, error, progress)).await,
             }
         };
@@ -404,7 +412,7 @@ impl Delivery {
         sleep(time).await;
     }
 
-    fn next_hop(&self, mail: &DueMail, progress: &Progress) -> Result<NextHop, Unreachable> {
+    fn next_hop(&self, mail: &DueMail, progress: &DeliveryProgress) -> Result<NextHop, Unreachable> {
         let directory = self.directory.snapshot();
         let tenant = directory.tenants().get(&self.tenant);
         let facts = RouteFacts {

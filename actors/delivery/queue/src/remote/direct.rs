@@ -16,7 +16,7 @@ use super::{
     pool::ConnectionPool,
     target::{NextHop, RouteFacts, Unreachable},
 };
-use crate::generated::postmaster;
+use crate::generated::find_signing_postmaster;
 
 /// Makes one attempt to send a message, using the routes of the configuration. `text` must be ASCII, and must begin with the
 /// remaining header fields, such as Subject.
@@ -33,7 +33,7 @@ pub async fn send_directly(
     let id: MessageId = node.ids.id();
     let now = node.clock.timestamp();
     let host = &config.server.hostname;
-    let (from, keys) = match postmaster(node, directory, host).await {
+    let (from, keys) = match find_signing_postmaster(node, directory, host).await {
         Ok((from, keys)) => (from, Some(keys)),
         Err(_) => (
             EmailAddress::new(LocalPart::postmaster(), Domain::Name(host.clone()))?,

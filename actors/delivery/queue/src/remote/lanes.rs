@@ -1,4 +1,5 @@
-//! The two lanes in which a remote queue's messages wait for a delivery, so that submitted mail never waits behind forwarded mail.
+//! The two waiting lists ("lanes") in which a remote queue's messages wait for a delivery, so that submitted mail never waits
+//! behind forwarded mail.
 //!
 //! The due index does not say whether a message is forwarded. So each message begins in the main lane, and the delivery that reads
 //! it hands it back if it is forwarded. This way submitted mail is read only once.
@@ -15,19 +16,19 @@ use message::MessageId;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Lane {
-    /// The lane for submitted mail, and for messages that have not been classified yet.
+    /// The waiting list for mail that local users have submitted, and for messages that have not been classified yet.
     #[default]
     Main,
-    /// The lane for forwarded mail and for the [other mail that strangers can cause](super::traffic), such as bounces.
+    /// The waiting list for forwarded mail and for the [other mail that strangers can cause](super::traffic), such as bounces.
     Forwarded,
 }
 
 /// A shared flag that is set while one of a lane's deliveries waits for a connection. Only one delivery of a lane waits at a time,
-/// so that the queues for the same site take turns.
+/// so that the queues for the same receiving site take turns.
 #[derive(Clone, Default)]
-pub(super) struct Connecting(Arc<AtomicBool>);
+pub(super) struct ConnectingFlag(Arc<AtomicBool>);
 
-impl Connecting {
+impl ConnectingFlag {
     pub(super) fn get(&self) -> bool {
         self.0.load(SeqCst)
     }
@@ -39,13 +40,13 @@ impl Connecting {
 
 /// A FIFO queue, without duplicates, of a lane's due messages that no delivery has taken yet.
 #[derive(Default)]
-pub(super) struct Waiting {
+pub(super) struct WaitingMessages {
     order: VecDeque<MessageId>,
     members: HashSet<MessageId>,
-    pub(super) connecting: Connecting,
+    pub(super) connecting: ConnectingFlag,
 }
 
-impl Waiting {
+impl WaitingMessages {
     pub(super) fn len(&self) -> usize {
         self.order.len()
     }

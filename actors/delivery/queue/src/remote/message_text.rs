@@ -18,18 +18,18 @@ pub(super) struct MessageText<'m> {
     /// A cache for the message's first chunk, so that this chunk is read from the store only once.
     pub(super) first: &'m OnceLock<Bytes>,
     pub(super) conversion: Option<ConversionTarget>,
-    pub(super) beginning: Option<Arc<NewBeginning>>,
+    pub(super) beginning: Option<Arc<ReplacedFirstChunks>>,
     pub(super) has_secret_link: bool,
 }
 
 /// The bytes that are sent in place of the first chunks of a message whose header is replaced.
-pub(super) struct NewBeginning {
+pub(super) struct ReplacedFirstChunks {
     /// The new header, followed by the part of the body that the replaced chunks contain.
     pub(super) text: Bytes,
     pub(super) replaced_chunks: u32,
 }
 
-impl NewBeginning {
+impl ReplacedFirstChunks {
     /// Returns the replacement for the chunk with this number, or `None` if the stored chunk is sent unchanged.
     pub(super) fn chunk(&self, number: u32) -> Option<Bytes> {
         if number == 0 {

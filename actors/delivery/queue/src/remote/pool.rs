@@ -31,36 +31,38 @@ use super::{
     saved_refusals::SavedRefusals,
     site::{Permit, Site},
     target::{Target, Unreachable},
-    traffic::{AwaitedLimit, Origin, Traffic},
+    traffic::{AwaitedLimit, MailOrigin, TrafficClass},
     uncommitted::UncommittedResults,
     warm_up::WarmUp,
 };
 
 /// A connection is closed after it has carried this many messages.
 const MAX_MESSAGES_PER_CONNECTION: u32 = 50;
-/// How many sites the pool keeps in memory. Beyond this number, sites without connections are evicted, and their limits are learned
-/// again.
+/// How many receiving sites the pool keeps in memory. Beyond this number, sites without connections are evicted, and their limits
+/// are learned again.
 const MAX_SITES: usize = 16_384;
-/// How many queues can be registered to be woken when a site's limit ends early.
+/// How many queues can be registered to be woken when a receiving site's pause ends early.
 const MAX_WAITERS: usize = 16_384;
-/// A failed connection attempt that took at least this long shows that the site does not answer. A refused connection fails faster.
+/// A failed connection attempt that took at least this long shows that the receiving site does not answer. A refused connection
+/// fails faster.
 const SILENCE_THRESHOLD: Duration = Duration::from_secs(10);
 
 /// The pool of connections to other mail servers. Clones share the same pool.
 #[derive(Clone)]
-pub struct ConnectionPool(Arc<PoolParts>);
+pub struct ConnectionPool(Arc<SharedPoolState>);
 
-struct PoolParts {
+struct SharedPoolState {
     node: Node,
     connector: Mutex<Option<CachedConnector>>,
     sites: Mutex<HashMap<String, Arc<Site>>>,
     uncommitted: UncommittedResults,
     blocks: Blocks,
-    /// The failure counts and pauses that apply only to forwarded mail or to one sending domain, keyed by [`Traffic::name_at`].
+    /// The failure counts and pauses that apply only to forwarded mail or to one sending domain, keyed by [`TrafficClass::store_key_at`].
     partial_pauses: SavedRefusals,
-    /// The queues that wait for a site's limit to end, each with a copy of that limit as it was when the wait began.
+    /// The queues that wait for a receiving site's pause to end, each with a copy of the pause record as it was when the wait
+    /// began.
     waiters: SavedRefusals,
-    /// Wakes the background task that checks whether the limits of `waiters` have ended.
+    /// Wakes the background task that checks whether the pauses for which the queues in `waiters` wait have ended.
     review: Notify,
     authentication: AuthenticationRefusals,
     checked_sources: CheckedSources,
@@ -97,7 +99,7 @@ impl ConnectionPool {
     /// Creates a pool that has no connections yet.
     #[must_use]
     pub fn new(node: Node) -> Self {
-        Self(Arc::new(PoolParts {
+        Self(Arc::new(SharedPoolState {
             node,
             connector: Mutex::default(),
             sites: Mutex::default(),
@@ -127,7 +129,7 @@ impl ConnectionPool {
     }
 
     /// Leases a connection to a target, waiting until the target's site allows another connection. Reuses an idle connection if
-    /// possible. Returns `None` if too many queues are already waiting for the site.
+    /// possible. Returns `None` if too many queues are already waiting for the receiving site.
     ///
     /// `is_last` says that mail will bounce if this attempt fails. `avoided` is the address of a server that has just deferred the
     /// message.
@@ -135,7 +137,7 @@ impl ConnectionPool {
         &self,
         target: &Target,
         config: &Config,
-        origin: Origin<'_>,
+        origin: MailOrigin<'_>,
         is_last: bool,
         avoided: Option<IpAddr>,
     ) -> Result<Option<Lease>, Unreachable> {
@@ -153,7 +155,7 @@ impl ConnectionPool {
         self.avoid_missing_reverse_name(&connector, target, &mut attempt, clock.timestamp())
             .await;
 
-        // Each of our source addresses has its own limits at a site, so the address is part of the site's name.
+        // Each of our source addresses has its own limits at a receiving site, so the address is part of the site's name.
         let source = target.source.addresses.first();
         let source = source.map(|source| format!(" from {source}"));
         let site = self.site(attempt.site() + &source.unwrap_or_default()).await;
@@ -163,12 +165,12 @@ impl ConnectionPool {
         }
         self.check_pauses(&site, origin)?;
         let Some(permit) = site
-            .permit(config.outbound.connections, origin.is_forwarded)
+            .acquire_permit(config.outbound.connections, origin.is_forwarded)
             .await
         else {
             return Ok(None);
         };
-        // Check again, because the site may have been paused while this delivery waited for its permit.
+        // Check again, because the receiving site may have been paused while this delivery waited for its permit.
         self.check_pauses(&site, origin)?;
 
         let begun = clock.timestamp();
@@ -187,19 +189,19 @@ impl ConnectionPool {
             return Ok(Some(lease(connection)));
         }
 
-        // Close an idle connection to the site if the new connection would otherwise exceed the site's limit.
+        // Close an idle connection to the receiving site if the new connection would otherwise exceed the site's limit.
         if let Some(other) = site.take_surplus() {
             other.quit().await;
         }
         match self.open(&connector, attempt, target).await {
-            // A backup MX that does not answer says nothing about the site, so this failure is not counted.
+            // A backup MX that does not answer says nothing about the receiving site, so this failure is not counted.
             Err(unreachable) if avoided.is_some() => Err(unreachable),
             Ok(connection) => Ok(Some(lease(connection))),
             Err(mut unreachable) => {
                 let is_silent = clock.tick() >= started + SILENCE_THRESHOLD;
                 if is_silent || unreachable.why.kind == ReasonKind::Throttled {
                     let why = unreachable.why.clone();
-                    let awaited = self.count_failure(&site, origin.widest(), begun, why).await;
+                    let awaited = self.count_failure(&site, origin.widest_class(), begun, why).await;
                     unreachable.awaited = awaited.map(Box::new);
                 }
                 Err(unreachable)
@@ -248,21 +250,22 @@ impl ConnectionPool {
         self.0.blocks.load(&self.0.node).await
     }
 
-    /// Adjusts the site's limits to the replies for a message, and counts an accepted message for the IP warm-up. Returns the
-    /// site's limit if the replies count against all mail for the site.
+    /// Adjusts the receiving site's limits to the replies for a message, and counts an accepted message for the IP warm-up. Returns
+    /// the site's throttling record if the replies ask us to slow down all mail to the site.
     pub(super) async fn learn_from_replies(
         &self,
         lease: &Lease,
         results: &[RecipientResult],
-        origin: Origin<'_>,
+        origin: MailOrigin<'_>,
         warm_up: u32,
     ) -> Option<AwaitedLimit> {
         let site = &lease.permit.site;
         let connection = &lease.connection;
         if let Some((traffic, why)) = find_blamed_traffic(connection, results, origin) {
-            // The connection limit is halved only once for all connections that were open at the time. For a pause of only some
-            // mail, every refusal counts.
-            let begun = if traffic == Traffic::All {
+            // A failure is ignored if its attempt began before the last recorded failure. If all mail is throttled, pass the start
+            // of the lease, so that concurrent connections halve the connection limit only once. If only one class of mail is
+            // throttled, pass the current time, so that every refusal counts.
+            let begun = if traffic == TrafficClass::All {
                 lease.begun
             } else {
                 self.0.node.clock.timestamp()
@@ -274,7 +277,7 @@ impl ConnectionPool {
             self.count_success(site, origin).await;
             self.0
                 .blocks
-                .note_acceptance(&self.0.node, &lease.target, &connection.host)
+                .end_block(&self.0.node, &lease.target, &connection.host)
                 .await;
             // Only direct delivery counts for the IP warm-up, because smart hosts do not judge the reputation of our address.
             if let ServerChoice::Domain(_) = lease.target.server {
@@ -296,7 +299,8 @@ impl ConnectionPool {
             return Arc::clone(site);
         }
 
-        // The site is loaded without holding the lock. If another delivery has inserted the site meanwhile, that entry is used.
+        // The receiving site is loaded without holding the lock. If another delivery has inserted the site meanwhile, that entry is
+        // used.
         let site = Arc::new(Site::load(&self.0.node, name.clone()).await);
         let mut sites = self.sites();
         if sites.len() >= MAX_SITES {
@@ -334,7 +338,7 @@ impl Lease {
     }
 
     /// Marks the connection as used up, so that it begins no further message.
-    pub(super) fn use_up(&mut self) {
+    pub(super) fn prevent_reuse(&mut self) {
         self.connection.messages = self.connection.messages.max(MAX_MESSAGES_PER_CONNECTION);
     }
 
@@ -344,7 +348,7 @@ impl Lease {
     }
 
     /// Whether the connection may carry another message after the current message, so that the next envelope can be pipelined.
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn may_carry_next_message(&self) -> bool {
         self.connection.messages + 1 < MAX_MESSAGES_PER_CONNECTION && !self.permit.holds_up_submissions()
     }
 

@@ -21,7 +21,7 @@ use super::{
 
 /// The timeout of a connection test, for whose result a person waits. It leaves enough time to give up on one address and reach the
 /// next.
-const TIME_LIMIT: Duration = Duration::from_secs(30);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Tests SMTP connections. It shares no DNS cache and no connection with the queue, so its results show the current state.
 pub struct Prober<'p> {
@@ -76,7 +76,8 @@ impl<'p> Prober<'p> {
         self.try_route_through(&self.edges, route, domain).await
     }
 
-    /// Like [`Self::try_route`], but connects only through the given edges.
+    /// Connects and logs in as [`Self::try_route`] does, but only through the given edges (rented servers that lend us their public
+    /// IP address).
     ///
     /// # Errors
     /// Fails with the reason for which mail would be deferred or bounced.
@@ -86,7 +87,7 @@ impl<'p> Prober<'p> {
         route: Option<&RouteConfig>,
         domain: &DomainName,
     ) -> Result<String, Reason> {
-        match timeout(TIME_LIMIT, Box::pin(self.open(edges, route, domain))).await {
+        match timeout(PROBE_TIMEOUT, Box::pin(self.open(edges, route, domain))).await {
             Ok(Ok(connection)) => {
                 let server = connection.server.clone();
                 connection.quit().await;
@@ -140,7 +141,7 @@ impl<'p> Prober<'p> {
             peer,
             self.node.clock,
         );
-        match timeout(TIME_LIMIT, Box::pin(greeting)).await {
+        match timeout(PROBE_TIMEOUT, Box::pin(greeting)).await {
             Ok(Ok(connection)) => {
                 connection.quit().await;
                 Ok(())

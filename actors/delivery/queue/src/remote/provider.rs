@@ -25,7 +25,7 @@ use super::{
     target::{Target, Unreachable},
 };
 
-/// The words by which trails and queue listings refer to the SMTP server of a connected account.
+/// The words by which trails (delivery histories) and queue listings refer to the SMTP server of a connected (external) account.
 pub const PROVIDER: &str = "the provider of a connected account";
 
 /// The timeout for resolving a provider's server, connecting to it and logging in.
@@ -35,14 +35,14 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(45);
 /// user, whereas retries could lock the account at the provider. RFC 4954 §6
 pub(super) const WRONG_PASSWORD: EnhancedCode = EnhancedCode::new(5, 7, 8);
 
-/// The server, user name and password with which a connected account sends mail through its provider.
+/// The server, user name and password with which a connected (external) account sends mail through its provider.
 pub(super) struct ProviderLogin<'a> {
     pub(super) server: &'a ProviderServer,
     pub(super) user: &'a str,
     pub(super) password: &'a Secret,
 }
 
-/// Tests a connected account's SMTP login as a delivery would use it, without sending mail.
+/// Tests a connected (external) account's SMTP login as a delivery would use it, without sending mail.
 ///
 /// # Errors
 /// Fails if the provider's server cannot be reached or refuses the login.

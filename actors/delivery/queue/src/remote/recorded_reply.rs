@@ -3,13 +3,13 @@
 use smtp::client::{ClientPhase, ReplyReader};
 use store::record::marks::ReplyMark;
 
-use crate::replies::{Judgement, judge};
+use crate::replies::{ClassifiedRefusal, classify_refusal};
 
 /// Classifies the SMTP reply quoted in the recorded failure reason of a recipient or of a refused session. Returns `None` if the
 /// reason quotes no reply.
 ///
 /// The phase of the transaction is not recorded, so the result cannot tell a refused recipient from a refused message.
-pub(crate) fn judge_recorded(reason: &str) -> Option<Judgement> {
+pub(crate) fn classify_recorded_refusal(reason: &str) -> Option<ClassifiedRefusal> {
     let (phase, text) = match ReplyMark::read(reason) {
         Some(mark) => (ClientPhase::EndOfText, mark.reply),
         None => (ClientPhase::Greeting, reason),
@@ -23,7 +23,7 @@ pub(crate) fn judge_recorded(reason: &str) -> Option<Judgement> {
     let first_line = format!("{} \n", words.next()?);
     let (_, reply) = ReplyReader::default().receive(first_line.as_bytes()).ok()?;
     let reply = reply?.with_text(&Vec::from_iter(words).join(" "));
-    Some(judge(phase, &reply, true))
+    Some(classify_refusal(phase, &reply, true))
 }
 
 fn is_refusal_code(word: &str) -> bool {

@@ -2,7 +2,7 @@
 //! that they survive a restart and every node can show them.
 //!
 //! Each kind of refusal has its own key prefix in [`SITE_LIMITS`], so nodes that do not know a kind never read its records. If a
-//! crash keeps a refusal from being saved, the refusal is recorded again when the site repeats it.
+//! crash keeps a refusal from being saved, the refusal is recorded again when the receiving site repeats it.
 
 use std::{collections::BTreeMap, ops::Bound, time::Duration};
 
@@ -20,8 +20,8 @@ use store::{
 
 use crate::schedule::is_waiting;
 
-/// A saved refusal expires when the site has not repeated it for this long.
-const LIFETIME: Duration = Duration::from_hours(3 * 24);
+/// A saved refusal expires when the receiving site has not repeated it for this long.
+const REFUSAL_LIFETIME: Duration = Duration::from_hours(3 * 24);
 
 /// The default number of refusals of one kind that are kept.
 const MAX_REFUSALS: usize = 1000;
@@ -36,7 +36,7 @@ pub(super) struct SavedRefusals {
 
 /// Whether a refusal is recent enough to count. A refusal that was recorded while the clock was ahead does not count.
 pub(super) fn is_current(refusal: &SiteLimit, now: Timestamp) -> bool {
-    is_waiting(refusal.since, refusal.since + LIFETIME, now)
+    is_waiting(refusal.since, refusal.since + REFUSAL_LIFETIME, now)
 }
 
 /// Reads the unexpired refusals with this key prefix, each with its name. Does blocking reads of the store.
@@ -160,7 +160,7 @@ mod tests {
         };
 
         assert!(is_current(&refusal, since));
-        assert!(!is_current(&refusal, since + LIFETIME));
+        assert!(!is_current(&refusal, since + REFUSAL_LIFETIME));
         assert!(
             !is_current(&refusal, Timestamp::EPOCH),
             "the clock was a year ahead"

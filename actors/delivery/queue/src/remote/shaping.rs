@@ -1,5 +1,5 @@
-//! Traffic shaping: learns from a site's replies how many concurrent connections the site accepts, and when to pause. Does no I/O,
-//! and takes the time as an argument.
+//! Traffic shaping: learns from a receiving site's replies how many concurrent connections the site accepts, and when to pause.
+//! Does no I/O, and takes the time as an argument.
 
 use std::time::Duration;
 
@@ -7,9 +7,9 @@ use message::time::Timestamp;
 use store::record::{outbound::SiteLimit, reason::Reason};
 use supervision::Backoff;
 
-/// The connection limit for a site about which nothing is known yet.
+/// The connection limit for a receiving site about which nothing is known yet.
 const INITIAL_CONNECTIONS: u32 = 2;
-/// A site's connection limit grows by one each time it has accepted this many messages.
+/// A receiving site's connection limit grows by one each time it has accepted this many messages.
 const MESSAGES_PER_INCREASE: u32 = 20;
 /// After this many consecutive failures, a site is paused with exponential backoff.
 const FAILURES_BEFORE_PAUSE: u32 = 3;
@@ -17,21 +17,22 @@ const FIRST_PAUSE: Duration = Duration::from_secs(10 * 60);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2 * 60 * 60);
 const PAUSE_BACKOFF: Backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
 
-/// After a pause, the deferred messages become due in their original order, with the gaps between them divided by this number.
-const TURN_DIVISOR: u32 = 100;
+/// Spreads the retries after a receiving site's pause. A message that was deferred 100 seconds into the pause is due one second
+/// after the pause ends, so the messages keep their order.
+const RETRY_GAP_DIVISOR: u32 = 100;
 
 /// The retry time for mail that a pause defers now. Mail that has waited longer goes first, so that a few messages that are always
 /// refused cannot start every new pause before other mail has had its turn.
 pub(super) fn retry_time_after_pause(pause: &SiteLimit, now: Timestamp) -> Timestamp {
-    pause.until + now.since(pause.since) / TURN_DIVISOR
+    pause.until + now.since(pause.since) / RETRY_GAP_DIVISOR
 }
 
-/// The adaptive connection limit and pause of a site, or the pause of one class of its mail.
+/// The adaptive connection limit and pause of a receiving site, or the pause of one class of its mail.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Shaping {
-    /// The part of the state that is saved in the store.
+    /// The connection limit, the failure count and the pause. Only this field is saved in the store.
     pub(super) limit: SiteLimit,
-    /// How many messages the site has accepted since the connection limit last changed.
+    /// How many messages the receiving site has accepted since the connection limit last changed.
     messages: u32,
 }
 
@@ -48,9 +49,9 @@ impl Shaping {
         }
     }
 
-    /// Records that the site has accepted a message, which ends its pause. Returns whether the connection limit has grown. The
-    /// limit grows only up to `most`.
-    pub(super) fn note_success(&mut self, most: u32) -> bool {
+    /// Records that the receiving site has accepted a message, which ends its pause. Returns whether the connection limit has
+    /// grown. The limit grows only up to `most`.
+    pub(super) fn record_success(&mut self, most: u32) -> bool {
         self.limit.failures = 0;
         self.limit.until = self.limit.since;
         self.messages += 1;
@@ -62,10 +63,10 @@ impl Shaping {
         is_more
     }
 
-    /// Records that the site throttles this server or does not answer: halves the connection limit, and may start a pause. Returns
-    /// `false` and changes nothing if the connection began before the last recorded failure, because it then brings no new
-    /// information.
-    pub(super) fn note_failure(
+    /// Records that the receiving site throttles this server or does not answer: halves the connection limit, and may start a
+    /// pause. Returns `false` and changes nothing if the connection began before the last recorded failure, because it then brings
+    /// no new information.
+    pub(super) fn record_failure(
         &mut self,
         begun: Timestamp,
         now: Timestamp,
@@ -101,7 +102,7 @@ impl Shaping {
         is_concerned
     }
 
-    /// Returns the limit record if the site is paused at the time `now`.
+    /// Returns the limit record if the receiving site is paused at the time `now`.
     pub(super) fn pause(&self, now: Timestamp) -> Option<&SiteLimit> {
         // A pause that begins in the future was saved while the clock was ahead, and does not count.
         Some(&self.limit).filter(|limit| limit.since <= now && now < limit.until)
@@ -145,14 +146,14 @@ mod tests {
             match taken {
                 Some(count) => {
                     for _ in 0..count {
-                        shaping.note_success(MOST);
+                        shaping.record_success(MOST);
                     }
                 }
                 None => {
                     let is_long = asks_for_long_pause(why);
-                    assert!(shaping.note_failure(begun, now, why.into(), is_long), "{why}");
+                    assert!(shaping.record_failure(begun, now, why.into(), is_long), "{why}");
                     // The same failure on another connection that was already open changes nothing.
-                    assert!(!shaping.note_failure(begun, now, why.into(), is_long));
+                    assert!(!shaping.record_failure(begun, now, why.into(), is_long));
                 }
             }
             let until = shaping.pause(now).map_or(now, |pause| pause.until);
@@ -168,7 +169,7 @@ mod tests {
         let refused_at = Timestamp::EPOCH + LONGEST_PAUSE;
         let now = refused_at + second;
         let mut paused = Shaping::new(None);
-        paused.note_failure(refused_at, refused_at, "slow down".into(), true);
+        paused.record_failure(refused_at, refused_at, "slow down".into(), true);
 
         let mut retried = paused.clone();
         assert!(!retried.end_pause(refused_at - second, now));
@@ -179,7 +180,7 @@ mod tests {
         assert!(
             retry_time_after_pause(&paused.limit, refused_at) < retry_time_after_pause(&paused.limit, now)
         );
-        paused.note_success(MOST);
+        paused.record_success(MOST);
         assert_eq!((paused.pause(now), paused.limit.failures), (None, 0));
     }
 }

@@ -23,19 +23,19 @@ use super::{
     shaping::Shaping,
 };
 
-/// How many deliveries of submitted mail may use or await connections to one site. With more, no room would be left for the queues
-/// of other sites.
+/// How many deliveries of submitted mail may use or await connections to one receiving site. With more, no room would be left for
+/// the queues of other sites.
 const MAX_DELIVERIES: usize = 128;
 
-/// How many deliveries of forwarded mail may use or await connections to one site. They are counted separately, so that they cannot
-/// crowd out submitted mail.
+/// How many deliveries of forwarded mail may use or await connections to one receiving site. They are counted separately, so that
+/// they cannot crowd out submitted mail.
 const MAX_FORWARDING_DELIVERIES: usize = 80;
 
 pub(super) struct Site {
-    /// The site's name, followed by our source address if one is configured, because sites limit each sending IP address
+    /// The receiving site's name, followed by our source address if one is configured, because sites limit each sending IP address
     /// separately.
     name: String,
-    /// Its reference count tells how many deliveries of submitted mail wait for a connection: each holds a clone while it waits.
+    /// Counts the deliveries of submitted mail that wait for a connection: each holds a clone of this `Arc` while it waits.
     waiting_submissions: Arc<()>,
     state: Mutex<SiteState>,
 }
@@ -45,7 +45,8 @@ struct SiteState {
     /// The upper bound for the connection limit, from the setting `outbound.connections`.
     most: u32,
     connections: Slots,
-    /// The slots for forwarded mail, which must get one of these slots before it waits for a slot of `connections`.
+    /// A second semaphore, which limits how many of the connections forwarded mail may use. Forwarded mail must pass this semaphore
+    /// before it waits for `connections`.
     forwarding_share: Slots,
     /// The idle connections with the time of their last use. The most recently used connection is last.
     idle: Vec<(Connection, Instant)>,
@@ -59,16 +60,16 @@ struct Slots {
     total: u32,
 }
 
-/// The right to use one connection to a site. Dropping the permit frees the slot.
+/// The right to use one connection to a receiving site. Dropping the permit frees the slot.
 pub(super) struct Permit {
     pub(super) site: Arc<Site>,
     connection: Option<OwnedSemaphorePermit>,
-    /// The slot from the share for forwarded mail, or `None` for submitted mail.
+    /// The permit of the additional semaphore that limits forwarded mail, or `None` for submitted mail.
     forwarding_share: Option<OwnedSemaphorePermit>,
 }
 
 impl Site {
-    /// Creates a site with the connection limit that the store has saved for it, if any.
+    /// Creates a receiving site with the connection limit that the store has saved for it, if any.
     pub(super) async fn load(node: &Node, name: String) -> Self {
         let saved = node.read_saved(SITE_LIMITS, SYSTEM_TENANT, &name).await;
         let saved = saved.unwrap_or_else(|error| {
@@ -97,12 +98,12 @@ None
         self.lock().shaping.limit.clone()
     }
 
-    /// Returns the site's limit record if the site is paused for all mail at the time `now`.
+    /// Returns the receiving site's limit record if the site is paused for all mail at the time `now`.
     pub(super) fn pause(&self, now: Timestamp) -> Option<SiteLimit> {
         self.lock().shaping.pause(now).cloned()
     }
 
-    /// Ends the site's pause if it began before an administrator's `queue retry`. Returns whether a pause was ended.
+    /// Ends the receiving site's pause if it began before an administrator's `queue retry`. Returns whether a pause was ended.
     pub(super) async fn end_pause(&self, node: &Node, retried_at: Timestamp) -> bool {
         let has_ended = self.lock().shaping.end_pause(retried_at, node.clock.timestamp());
         if has_ended {
@@ -116,15 +117,15 @@ None
     }
 
     /// Waits for a free connection slot. Returns `None` at once if too many deliveries of the same class (submitted or forwarded)
-    /// already use or await the site.
-    pub(super) async fn permit(self: &Arc<Self>, most: u32, is_forwarded: bool) -> Option<Permit> {
+    /// already use or await the receiving site.
+    pub(super) async fn acquire_permit(self: &Arc<Self>, most: u32, is_forwarded: bool) -> Option<Permit> {
         let (connections, share) = {
             let mut state = self.lock();
             state.most = most;
             state.resize();
 
-            // The reference count gives the number of deliveries of forwarded mail: each holds a reference to the share, whether it
-            // waits or sends.
+            // The reference count gives the number of deliveries of forwarded mail: each holds a reference to this semaphore,
+            // whether it waits or sends.
             let forwarding_users = Arc::strong_count(&state.forwarding_share.free) - 1;
             let is_crowded = if is_forwarded {
                 forwarding_users >= MAX_FORWARDING_DELIVERIES
@@ -143,7 +144,8 @@ None
             (Arc::clone(&state.connections.free), share)
         };
 
-        // The clone marks this delivery as waiting, until the function returns.
+        // A delivery of submitted mail counts as waiting while it holds a clone of `waiting_submissions`, which is until this
+        // function returns.
         let _waiting = if is_forwarded {
             None
         } else {
@@ -167,8 +169,8 @@ None
         Some(idle.remove(place).0)
     }
 
-    /// Removes the oldest idle connection if opening a new connection would otherwise exceed the site's limit. The caller closes
-    /// it.
+    /// Removes the oldest idle connection if opening a new connection would otherwise exceed the receiving site's limit. The caller
+    /// closes it.
     pub(super) fn take_surplus(&self) -> Option<Connection> {
         let mut state = self.lock();
         let has_surplus = state.idle.len() > state.connections.free.available_permits();
@@ -194,14 +196,14 @@ None
         self.lock().idle.len()
     }
 
-    /// Records that the site has accepted a message, and deletes the reduced limit that earlier failures have saved. Returns
-    /// whether there were such failures.
-    pub(super) async fn note_success(&self, node: &Node) -> bool {
+    /// Records that the receiving site has accepted a message, and deletes the reduced limit that earlier failures have saved.
+    /// Returns whether there were such failures.
+    pub(super) async fn record_success(&self, node: &Node) -> bool {
         let had_failed = {
             let mut state = self.lock();
             let most = state.most;
             let had_failed = state.shaping.limit.failures > 0;
-            if state.shaping.note_success(most) {
+            if state.shaping.record_success(most) {
                 state.resize();
                 let connections = state.shaping.limit.connections;
                 tracing::debug!(target: "angarium::outbound", site = self.name, connections, "sending more to a site");
@@ -214,8 +216,9 @@ None
         had_failed
     }
 
-    /// Records that the site has throttled or not answered a connection that was leased at `begun`, and saves the reduced limit.
-    pub(super) async fn note_failure(
+    /// Records that the receiving site has throttled or not answered a connection that was leased at `begun`, and saves the reduced
+    /// limit.
+    pub(super) async fn record_failure(
         &self,
         node: &Node,
         begun: Timestamp,
@@ -226,7 +229,7 @@ None
             let mut state = self.lock();
             if !state
                 .shaping
-                .note_failure(begun, node.clock.timestamp(), why, wants_long_pause)
+                .record_failure(begun, node.clock.timestamp(), why, wants_long_pause)
             {
                 return;
             }

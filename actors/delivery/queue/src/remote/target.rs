@@ -22,8 +22,8 @@ use store::record::{
 };
 
 use super::{
-    recorded_reply::judge_recorded,
-    traffic::{AwaitedLimit, Traffic},
+    recorded_reply::classify_recorded_refusal,
+    traffic::{AwaitedLimit, TrafficClass},
 };
 use crate::replies::{RefusalCause, block_texts::is_block};
 
@@ -41,13 +41,13 @@ pub(crate) const TLS_OPTIONAL_FIELD: &str = "TLS-Required: No\r\n";
 pub(crate) struct Unreachable {
     /// The enhanced status code. Class 5 means that the message can never be sent, and so bounces.
     pub(crate) status: EnhancedCode,
-    /// The category and the text of the error, for trails and `queue why`.
+    /// The category and the text of the error, for trails (delivery histories) and `queue why`.
     pub(crate) why: Reason,
     /// The earliest time at which another attempt makes sense, if that is known.
     pub(crate) until: Option<Timestamp>,
     /// The host name and the reply of a server that has blocked our IP address, if there was one.
     pub(crate) block: Option<(String, String)>,
-    /// The site limit that holds the message back. If that limit ends early, an earlier attempt is worthwhile.
+    /// The receiving site's pause that holds the message back. If that pause ends early, an earlier attempt is worthwhile.
     pub(crate) awaited: Option<Box<AwaitedLimit>>,
     /// A server that refused the session because of our reverse DNS, if there was one.
     pub(crate) reverse_name: Option<Box<RefusedSession>>,
@@ -66,7 +66,7 @@ impl RefusedSession {
         let HostError::Smtp(reply) = &failure.why else {
             return None;
         };
-        if judge_recorded(reply)?.cause != Some(RefusalCause::ReverseName) {
+        if classify_recorded_refusal(reply)?.cause != Some(RefusalCause::ReverseName) {
             return None;
         }
         Some(Self {
@@ -116,7 +116,7 @@ impl Unreachable {
     }
 
     /// Builds the error for a new source address that has reached its daily warm-up limit.
-    pub(super) fn spent(source: &MailSource, until: Timestamp) -> Self {
+    pub(super) fn warm_up_limit_reached(source: &MailSource, until: Timestamp) -> Self {
         let reason =
             format!("mail is sent from a new address, {source}, which has sent its messages of today");
         Self {
@@ -125,13 +125,14 @@ impl Unreachable {
         }
     }
 
-    /// Builds the error for mail of a class for which the site is paused.
-    pub(super) fn paused(site: &str, traffic: Traffic<'_>, limit: SiteLimit) -> Self {
+    /// Builds the error for a message that must wait because sending to the receiving site is paused for its class of mail
+    /// (`traffic`).
+    pub(super) fn paused(site: &str, traffic: TrafficClass<'_>, limit: SiteLimit) -> Self {
         let reason = format!(
             "{site} gets no {traffic} until {}, because of: {}",
             limit.until, limit.why
         );
-        let name = traffic.name_at(site);
+        let name = traffic.store_key_at(site);
         Self {
             until: Some(limit.until),
             awaited: Some(Box::new(AwaitedLimit { name, limit })),
@@ -198,7 +199,7 @@ pub(crate) struct Target {
     pub(crate) rewrites_from: bool,
     /// Whether this target is the fallback route, used because the domain's own servers block our IP address.
     pub(crate) is_fallback: bool,
-    /// Whether the server is the provider of a connected account, which a user has chosen.
+    /// Whether the server is the provider of a connected (external) account, which a user has chosen.
     pub(crate) is_provider: bool,
     ca_file: Option<PathBuf>,
     ignores_policies: bool,
@@ -209,13 +210,13 @@ pub(crate) struct Target {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Login {
     name: String,
-    proof: Proof,
+    proof: LoginSecretSource,
     mechanism: Option<LoginMechanism>,
 }
 
 /// The source of the secret for logging in to a smart host: a password or an OAuth token.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Proof {
+enum LoginSecretSource {
     Password(SecretReference),
     Token(TokenSource),
 }
@@ -223,8 +224,8 @@ enum Proof {
 impl Login {
     fn new(route: &RouteConfig) -> Option<Self> {
         let proof = match (&route.password, &route.token_url) {
-            (Some(password), _) => Proof::Password(password.clone()),
-            (None, Some(url)) => Proof::Token(TokenSource {
+            (Some(password), _) => LoginSecretSource::Password(password.clone()),
+            (None, Some(url)) => LoginSecretSource::Token(TokenSource {
                 url: url.clone(),
                 client_id: route.client_id.clone().unwrap_or_default(),
                 client_secret: route.client_secret.clone(),
@@ -241,16 +242,16 @@ impl Login {
         })
     }
 
-    async fn prove(&self, connector: &Connector) -> Result<LoginProof, Unreachable> {
+    async fn fetch_login_secret(&self, connector: &Connector) -> Result<LoginProof, Unreachable> {
         let unusable = |error| Unreachable::temporary(ReasonKind::Login, error);
         match &self.proof {
-            Proof::Password(password) => match read_secret(password) {
+            LoginSecretSource::Password(password) => match read_secret(password) {
                 Ok(text) => Ok(LoginProof::Password(Secret::new(text))),
                 Err(error) => Err(unusable(format!(
                     "cannot read the password in {password}: {error}"
                 ))),
             },
-            Proof::Token(source) => {
+            LoginSecretSource::Token(source) => {
                 let token = connector.tokens.get(source).await.map_err(unusable)?;
                 Ok(LoginProof::Token(token))
             }
@@ -376,8 +377,8 @@ impl Target {
         Ok(target)
     }
 
-    /// Creates the target for the provider of a connected account. The login is left out, because the password must not outlive the
-    /// connection.
+    /// Creates the target for the provider of a connected (external) account. The login is left out, because the password must not
+    /// outlive the connection.
     pub(super) fn of_provider(config: &Config, host: ServerName<'static>, server: &ProviderServer) -> Self {
         let source = config.outbound.sources.first().cloned();
         Self {
@@ -447,7 +448,7 @@ impl Target {
             None => None,
             Some(login) => Some(ClientLogin {
                 name: login.name.clone(),
-                proof: login.prove(connector).await?,
+                proof: login.fetch_login_secret(connector).await?,
                 nonce: [0; NONCE_LENGTH],
             }),
         };
@@ -461,7 +462,7 @@ impl Target {
 
     /// Drops the cached OAuth token after the server has refused the login, because the token may have been revoked.
     pub(crate) async fn forget_token(&self, connector: &Connector) {
-        if let Some(Proof::Token(source)) = self.login.as_ref().map(|login| &login.proof) {
+        if let Some(LoginSecretSource::Token(source)) = self.login.as_ref().map(|login| &login.proof) {
             connector.tokens.forget(source).await;
         }
     }

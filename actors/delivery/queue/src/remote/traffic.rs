@@ -14,11 +14,11 @@ use std::fmt;
 use message::{DomainName, Timestamp};
 use store::record::outbound::SiteLimit;
 
-use crate::replies::{Judgement, Scope};
+use crate::replies::{ClassifiedRefusal, Scope};
 
-/// The facts about a message that decide which of a site's pauses apply to it.
+/// The facts about a message that decide which of a receiving site's pauses apply to it.
 #[derive(Clone, Copy)]
-pub(super) struct Origin<'m> {
+pub(super) struct MailOrigin<'m> {
     pub(super) is_forwarded: bool,
     /// The domain of the return path, or `None` for the null return path.
     pub(super) domain: Option<&'m DomainName>,
@@ -26,9 +26,9 @@ pub(super) struct Origin<'m> {
     pub(super) retried_at: Option<Timestamp>,
 }
 
-/// A class of mail for a site that can be paused as a whole.
+/// A class of mail for a receiving site that can be paused as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Traffic<'m> {
+pub(super) enum TrafficClass<'m> {
     All,
     Forwarded,
     /// All mail whose return path is in this domain.
@@ -36,37 +36,41 @@ pub(super) enum Traffic<'m> {
     ForwardedOfDomain(&'m DomainName),
 }
 
-impl<'m> Origin<'m> {
-    /// The classes of mail to which the message belongs, other than [`Traffic::All`].
-    pub(super) fn parts(self) -> impl Iterator<Item = Traffic<'m>> {
-        let mut parts = Vec::from_iter(self.domain.map(Traffic::OfDomain));
+impl<'m> MailOrigin<'m> {
+    /// The classes of mail that can be paused separately and include this message, such as forwarded mail or the mail of its
+    /// sending domain. [`TrafficClass::All`] is left out.
+    pub(super) fn partial_classes(self) -> impl Iterator<Item = TrafficClass<'m>> {
+        let mut parts = Vec::from_iter(self.domain.map(TrafficClass::OfDomain));
         if self.is_forwarded {
-            parts.push(Traffic::Forwarded);
-            parts.extend(self.domain.map(Traffic::ForwardedOfDomain));
+            parts.push(TrafficClass::Forwarded);
+            parts.extend(self.domain.map(TrafficClass::ForwardedOfDomain));
         }
         parts.into_iter()
     }
 
     /// The widest class of mail that may be paused because this message has failed.
-    pub(super) const fn widest(self) -> Traffic<'m> {
+    pub(super) const fn widest_class(self) -> TrafficClass<'m> {
         if self.is_forwarded {
-            Traffic::Forwarded
+            TrafficClass::Forwarded
         } else {
-            Traffic::All
+            TrafficClass::All
         }
     }
 
     /// The class of mail that a refusal of this message counts against. Returns `None` if the refusal concerns no other messages.
-    pub(super) fn blamed_by(self, refusal: Judgement) -> Option<Traffic<'m>> {
+    pub(super) fn class_blamed_by(self, refusal: ClassifiedRefusal) -> Option<TrafficClass<'m>> {
         match refusal.scope {
-            Scope::ServerAddress if refusal.is_throttled => Some(self.widest()),
+            Scope::ServerAddress if refusal.is_throttled => Some(self.widest_class()),
             // A failed sender check, such as a broken DKIM signature, pauses nothing: it says nothing about the domain's next
             // message.
             Scope::SenderDomain if refusal.status.class == 4 && refusal.cause.is_none() => {
                 if self.is_forwarded {
-                    Some(self.domain.map_or(Traffic::Forwarded, Traffic::ForwardedOfDomain))
+                    Some(
+                        self.domain
+                            .map_or(TrafficClass::Forwarded, TrafficClass::ForwardedOfDomain),
+                    )
                 } else {
-                    self.domain.map(Traffic::OfDomain)
+                    self.domain.map(TrafficClass::OfDomain)
                 }
             }
             Scope::ServerAddress | Scope::SenderDomain | Scope::Message | Scope::Recipient => None,
@@ -74,9 +78,9 @@ impl<'m> Origin<'m> {
     }
 }
 
-impl Traffic<'_> {
+impl TrafficClass<'_> {
     /// The store key under which the pause of this class of mail at `site` is saved.
-    pub(super) fn name_at(self, site: &str) -> String {
+    pub(super) fn store_key_at(self, site: &str) -> String {
         match self {
             Self::All => site.to_owned(),
             Self::Forwarded => format!("{site}/forwarded"),
@@ -86,12 +90,12 @@ impl Traffic<'_> {
     }
 }
 
-/// Whether a name from [`Traffic::name_at`] stands for all mail to a site, rather than for one class of mail.
+/// Whether a name from [`TrafficClass::store_key_at`] stands for all mail to a receiving site, rather than for one class of mail.
 pub(super) fn is_whole_site(name: &str) -> bool {
     !name.contains('/')
 }
 
-impl fmt::Display for Traffic<'_> {
+impl fmt::Display for TrafficClass<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::All => f.write_str("mail"),
@@ -102,10 +106,10 @@ impl fmt::Display for Traffic<'_> {
     }
 }
 
-/// A copy of a site's limit, taken when a queue began to wait for that limit.
+/// A copy of a receiving site's pause record, taken when a queue began to wait for the end of that pause.
 #[derive(Clone)]
 pub(crate) struct AwaitedLimit {
-    /// The name under which the limit is saved, from [`Traffic::name_at`].
+    /// The name under which the limit is saved, from [`TrafficClass::store_key_at`].
     pub(crate) name: String,
     pub(crate) limit: SiteLimit,
 }

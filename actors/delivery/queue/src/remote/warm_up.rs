@@ -20,7 +20,7 @@ use store::{
 const MAX_SOURCES: usize = 1024;
 
 /// A source address's daily count is saved after this many messages, so a crash loses at most this many from the count.
-const SAVE_EVERY: u32 = 20;
+const MESSAGES_PER_SAVE: u32 = 20;
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -48,14 +48,20 @@ impl WarmUp {
 
     /// If a source has reached today's warm-up limit, returns when it may send again. `first` is the limit for the first day, and 0
     /// turns warm-up off.
-    pub(super) fn spent_until(&self, source: &MailSource, first: u32, clock: Clock) -> Option<Timestamp> {
+    pub(super) fn warm_up_limit_end(
+        &self,
+        source: &MailSource,
+        first: u32,
+        clock: Clock,
+    ) -> Option<Timestamp> {
         if first == 0 {
             return None;
         }
 
-        // An address's days are counted in steady time, but the queue waits by the system time, so convert the result.
+        // The warm-up days are counted in steady time (which ignores clock jumps), but the queue waits by the system time, so
+        // convert the result.
         let now = clock.steady();
-        let until = spent_until(self.lock().get(&source_name(source))?, first, now)?;
+        let until = warm_up_limit_end(self.lock().get(&source_name(source))?, first, now)?;
         Some(clock.timestamp() + until.since(now))
     }
 
@@ -75,7 +81,7 @@ impl WarmUp {
         };
 
         let is_new = address.day == 0 && address.sent == 1;
-        if (is_new || (first > 0 && address.sent.is_multiple_of(SAVE_EVERY)))
+        if (is_new || (first > 0 && address.sent.is_multiple_of(MESSAGES_PER_SAVE)))
             && let Err(error) =
                 Box::pin(node.save(SOURCE_ADDRESSES, SYSTEM_TENANT, &name, Some(&address))).await
         {
@@ -90,7 +96,7 @@ fn source_name(source: &MailSource) -> String {
     first.map_or_else(|| "chosen by the system".to_owned(), ToString::to_string)
 }
 
-fn spent_until(address: &SourceAddress, first: u32, now: Timestamp) -> Option<Timestamp> {
+fn warm_up_limit_end(address: &SourceAddress, first: u32, now: Timestamp) -> Option<Timestamp> {
     let day = day_of(address, now);
     let most = u64::from(first) << day.min(MAX_DOUBLINGS);
     let is_spent = address.since <= now && address.day == day && u64::from(address.sent) >= most;
@@ -129,11 +135,14 @@ mod tests {
         for (day, most) in [(0, 10), (1, 20), (2, 40), (5, 320)] {
             let now = start + DAY * day + Duration::from_secs(5);
             for _ in 0..most {
-                assert_eq!(spent_until(&address, 10, now), None);
+                assert_eq!(warm_up_limit_end(&address, 10, now), None);
                 count_sent(&mut address, now);
             }
-            assert_eq!(spent_until(&address, 10, now), Some(start + DAY * (day + 1)));
+            assert_eq!(
+                warm_up_limit_end(&address, 10, now),
+                Some(start + DAY * (day + 1))
+            );
         }
-        assert_eq!(spent_until(&address, u32::MAX, start + DAY * 10_000), None);
+        assert_eq!(warm_up_limit_end(&address, u32::MAX, start + DAY * 10_000), None);
     }
 }

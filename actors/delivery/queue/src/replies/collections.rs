@@ -1,4 +1,4 @@
-//! A test that compares our classification of refusals with public collections of SMTP replies, which are not in the repository.
+//! A test that compares our classification of refusals with public data sets of SMTP replies, which are not in the repository.
 //! "Replies of other servers" in `docs/reference/smtp.md` says how to run the test.
 
 use std::{
@@ -11,7 +11,7 @@ use directory::suppressions::is_for_good;
 use serde_json::Value;
 use smtp::client::{ClientPhase, ReplyReader};
 
-use super::{Scope, judge, tests::assert_known_words_stand_for};
+use super::{Scope, classify_refusal, tests::assert_known_words_stand_for};
 
 /// Writes `readings.tsv`, with our classification and the reply on each line. If there is a corrected copy of that file named
 /// `labels.tsv`, compares the two.
@@ -26,8 +26,8 @@ fn compare_with_public_collections() {
         &directory.join("smtp-field-manual/data/codes"),
     ));
     replies.extend(quoted_replies(&directory.join("set-of-emails/maildir/bsd")));
-    let readings = BTreeMap::from_iter(distinct(&replies).into_iter().map(|reply| {
-        let reading = reading(&reply);
+    let readings = BTreeMap::from_iter(distinct_error_replies(&replies).into_iter().map(|reply| {
+        let reading = classify_as_label(&reply);
         (reply, reading)
     }));
     assert!(!readings.is_empty(), "the collections have no replies");
@@ -69,10 +69,12 @@ fn print_comparison(readings: &BTreeMap<String, &str>, labels: &str) {
     );
 }
 
-/// Classifies a reply as "address", "wait", "suppress" or "bounce". The collections do not say which command was refused, so RCPT
-/// is assumed.
-fn reading(reply: &str) -> &'static str {
-    // The collections have joined multi-line replies into one line, keeping each line's code. Remove the repeated codes.
+/// Classifies an SMTP error reply from the public test data, and returns the label for `readings.tsv`: "address" if the reply
+/// blames our server's IP address, "wait" if delivery is retried, "suppress" if the mail bounces and the recipient goes on the
+/// suppression list, and "bounce" for any other permanent failure. The test data does not say which command was refused, so RCPT is
+/// assumed.
+fn classify_as_label(reply: &str) -> &'static str {
+    // The public test data has joined multi-line replies into one line, keeping each line's code. Remove the repeated codes.
     let (code, text) = reply.split_at(3);
     let text = text.replace(&format!(" {code}-"), " ");
     let line = format!("{code} {}\r\n", text.trim_start_matches([' ', '-']));
@@ -80,7 +82,7 @@ fn reading(reply: &str) -> &'static str {
     let reply = reply.unwrap();
     assert_known_words_stand_for(&reply);
 
-    let judgement = judge(ClientPhase::Recipient, &reply, true);
+    let judgement = classify_refusal(ClientPhase::Recipient, &reply, true);
     if judgement.scope == Scope::ServerAddress {
         "address"
     } else if judgement.status.class == 4 {
@@ -94,7 +96,7 @@ fn reading(reply: &str) -> &'static str {
 
 /// Returns the replies that begin with an error code, each on one line. Of replies that differ only in addresses, links and
 /// numbers, only the first is kept.
-fn distinct(replies: &[String]) -> Vec<String> {
+fn distinct_error_replies(replies: &[String]) -> Vec<String> {
     let mut seen = HashSet::new();
     let mut kept = Vec::new();
     for reply in replies {

@@ -207,8 +207,8 @@ pub(super) fn assert_known_words_stand_for(reply: &ServerReply) {
 
     for phase in ["GREETING", "MAIL", "RCPT", "END"].map(phase) {
         assert_eq!(
-            judge(phase, &short, true),
-            judge(phase, reply, true),
+            classify_refusal(phase, &short, true),
+            classify_refusal(phase, reply, true),
             "{reply}: {short}"
         );
         assert_eq!(
@@ -222,7 +222,7 @@ pub(super) fn assert_known_words_stand_for(reply: &ServerReply) {
 #[test]
 fn replies_are_judged_by_their_phase_codes_and_text() {
     for (line, name, expected, reply) in rows(REPLIES) {
-        let judgement = judge(phase(name), &reply, name == "END");
+        let judgement = classify_refusal(phase(name), &reply, name == "END");
         let found = match (judgement.status.class, judgement.is_throttled) {
             (4, true) => "throttle",
             (4, false) => "wait",
@@ -258,7 +258,7 @@ fn a_reply_that_names_only_the_sender_does_not_suppress_the_recipient() {
 #[test]
 fn a_refusal_reaches_only_as_far_as_its_words_say() {
     for (line, name, expected, reply) in rows(SCOPES) {
-        let judgement = judge(phase(name), &reply, true);
+        let judgement = classify_refusal(phase(name), &reply, true);
         let mark = if judgement.is_throttled { "+" } else { "" };
         assert_eq!(format!("{:?}{mark}", judgement.scope), expected, "{line}");
     }
@@ -267,7 +267,7 @@ fn a_refusal_reaches_only_as_far_as_its_words_say() {
 #[test]
 fn a_failed_check_is_named_and_gets_its_standard_status() {
     for (line, cause, status, reply) in rows(CAUSES) {
-        let judgement = judge(ClientPhase::EndOfText, &reply, true);
+        let judgement = classify_refusal(ClientPhase::EndOfText, &reply, true);
         let found = judgement
             .cause
             .map_or("None".to_owned(), |cause| format!("{cause:?}"));
@@ -298,9 +298,9 @@ fn only_a_limit_on_recipients_asks_for_a_further_transaction() {
     ] {
         let reply = reply(text);
         assert_known_words_stand_for(&reply);
-        let judgement = judge(ClientPhase::Recipient, &reply, true);
+        let judgement = classify_refusal(ClientPhase::Recipient, &reply, true);
         assert_eq!(judgement.wants_further_transaction, expected, "{text}");
-        assert!(!judge(ClientPhase::EndOfText, &reply, true).wants_further_transaction);
+        assert!(!classify_refusal(ClientPhase::EndOfText, &reply, true).wants_further_transaction);
     }
 }
 

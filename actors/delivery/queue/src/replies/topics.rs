@@ -1,6 +1,7 @@
 //! Detects the topics that the text of an SMTP refusal mentions, such as a full mailbox or SPF. Does no I/O.
 //!
-//! A single phrase is enough to show a topic. So the phrases that were found can replace a reply text that must not be kept.
+//! A single phrase is enough to show a topic. So the phrases that were found can be stored instead of a reply text that may quote a
+//! secret link.
 
 /// A subject that the text of an SMTP refusal can mention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,7 +14,7 @@ pub(super) enum Topic {
     /// The reply says that the cause is temporary, or is a fault of the server.
     Passing,
     TooManyRecipients,
-    /// The reply complains of too much mail, without saying whose mail.
+    /// The reply mentions a rate limit, without saying whether it applies to our IP address, a sender or a recipient.
     Rate,
     /// The reply names a limit for each session, which a new connection resets.
     PerSession,

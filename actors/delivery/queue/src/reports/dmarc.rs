@@ -18,7 +18,8 @@ use store::{
 use super::{MAX_REPORTS, ReportAddress, ReportHeader, ReportKind};
 use crate::{remote::pool::ConnectionPool, text_resolver::TextResolver};
 
-/// The limit for the XML of the DMARC rows that are held in memory between two saves. Beyond it, only existing rows are counted.
+/// The limit for the XML of the DMARC rows that are held in memory between two saves. Beyond this size, no rows are added, and only
+/// the counts of existing rows grow.
 const MAX_UNSAVED_BYTES: usize = 2 << 20;
 /// The limit for the XML rows in one domain's DMARC report, which is about 500 rows. With their addresses and counts, the rows must
 /// fit into one store record.

@@ -37,7 +37,7 @@ const MAX_MAIL_BYTES: u64 = 4 << 20;
 /// How many incoming reports are kept about one domain and day. Their summaries must fit into one store record.
 pub(super) const MAX_REPORTS: usize = 100;
 /// How many of the reports about one domain and day may come from one reporting organisation, including its subdomains.
-const MAX_PER_REPORTER: usize = 20;
+const MAX_REPORTS_PER_REPORTER: usize = 20;
 /// How many sending IP addresses are listed separately. The remaining addresses are summed up in one row.
 const MAX_SOURCES: usize = 40;
 
@@ -67,15 +67,16 @@ impl Report {
     }
 
     /// Saves the report's summary for the tenant that owns the reported domain. A report that arrives twice is counted once.
-    pub(crate) async fn keep(self, node: &Node) -> Result<(), ReportError> {
+    pub(crate) async fn save_summary(self, node: &Node) -> Result<(), ReportError> {
         match self {
-            Self::Dmarc(report) => keep(node, report).await,
-            Self::Tls(report) => received_tls::keep(node, report).await,
+            Self::Dmarc(report) => save_summary(node, report).await,
+            Self::Tls(report) => received_tls::save_summary(node, report).await,
         }
     }
 }
 
-/// The range of day numbers whose reports are kept. With `days`, the range covers only today and that many days before.
+/// The range of days (counted from the Unix epoch) whose incoming reports are kept. With `days`, the range covers only today and
+/// that many days before.
 pub(super) fn kept_days(node: &Node, days: Option<u32>) -> std::ops::RangeInclusive<u64> {
     let today = node.clock.steady().as_secs() / SECONDS_PER_DAY;
     today.saturating_sub(days.map_or(KEPT_DAYS, u64::from).min(KEPT_DAYS))..=today
@@ -92,7 +93,11 @@ pub(super) fn day_of(node: &Node, begin: Timestamp) -> Result<u64, ReportError> 
 
 /// Fails if a report is a duplicate, or exceeds the limits for its day. `known` has the reporter and the id of each report already
 /// saved for that day.
-pub(super) fn check_room(known: &[(&str, &str)], reporter: &str, id: &str) -> Result<(), ReportError> {
+pub(super) fn check_duplicate_and_limits(
+    known: &[(&str, &str)],
+    reporter: &str,
+    id: &str,
+) -> Result<(), ReportError> {
     if known.contains(&(reporter, id)) {
         return Err("it has arrived before".into());
     }
@@ -102,13 +107,13 @@ pub(super) fn check_room(known: &[(&str, &str)], reporter: &str, id: &str) -> Re
         .iter()
         .filter(|(other, _)| psl2::registrable_domain(other) == organisation)
         .count();
-    if of_reporter >= MAX_PER_REPORTER || known.len() >= MAX_REPORTS {
+    if of_reporter >= MAX_REPORTS_PER_REPORTER || known.len() >= MAX_REPORTS {
         return Err("there are too many reports about that day".into());
     }
     Ok(())
 }
 
-async fn keep(node: &Node, report: ReceivedReport) -> Result<(), ReportError> {
+async fn save_summary(node: &Node, report: ReceivedReport) -> Result<(), ReportError> {
     let day = day_of(node, report.begin)?;
     let domain: DomainName = report.domain.parse()?;
 
@@ -119,7 +124,7 @@ async fn keep(node: &Node, report: ReceivedReport) -> Result<(), ReportError> {
     let summary = DmarcSummary {
         reporter: report.reporter,
         id: report.id,
-        sources: main_sources(sources),
+        sources: top_sources(sources),
     };
     add_to_day(node, move |store| {
         build_save_command(store, &domain, day, summary)
@@ -157,7 +162,7 @@ fn build_save_command(
     let old = saved(&view, &DMARC_REPORTS, tenant, &name)?;
     let mut reports = old.clone().map(|old| old.reports).unwrap_or_default();
     let known = Vec::from_iter(reports.iter().map(|report| (&*report.reporter, &*report.id)));
-    check_room(&known, &summary.reporter, &summary.id)?;
+    check_duplicate_and_limits(&known, &summary.reporter, &summary.id)?;
 
     reports.push(summary);
     let expires = Timestamp::from_secs((day + KEPT_DAYS + 1) * SECONDS_PER_DAY);
@@ -169,7 +174,7 @@ fn build_save_command(
 type SourceCounts = (Option<IpAddr>, u64, u64);
 
 /// Sums the counts by IP address. Returns the addresses with the most messages, followed by one row for all other addresses.
-fn main_sources(sources: impl Iterator<Item = SourceCounts>) -> Vec<SourceCounts> {
+fn top_sources(sources: impl Iterator<Item = SourceCounts>) -> Vec<SourceCounts> {
     let add = |a: SourceCounts, b: SourceCounts| (a.0, a.1 + b.1, a.2 + b.2);
     let mut sums = BTreeMap::new();
     for source in sources {
@@ -259,7 +264,7 @@ impl DmarcOverview {
         let is_incomplete = days.iter().any(|day| day.reports.len() >= MAX_REPORTS);
         let reports = Vec::from_iter(days.into_iter().flat_map(|day| day.reports));
 
-        let sources = main_sources(reports.iter().flat_map(|report| &report.sources).copied());
+        let sources = top_sources(reports.iter().flat_map(|report| &report.sources).copied());
         let sources = sources.into_iter().map(|(address, passed, failed)| DmarcSource {
             source: address.map_or_else(|| "others".to_owned(), |address| address.to_string()),
             passed,
@@ -296,7 +301,7 @@ mod tests {
                 .map(|host| ([192, 0, 2, host].into(), (host.into(), 1)))
                 .collect(),
         };
-        tokio::try_join!(keep(node, report(0)), keep(node, report(1))).unwrap();
+        tokio::try_join!(save_summary(node, report(0)), save_summary(node, report(1))).unwrap();
         let foreign = ReceivedReport {
             domain: "foreign.example".into(),
             ..report(2)
@@ -306,10 +311,13 @@ mod tests {
             ..report(2)
         };
         for refused in [report(0), foreign, old] {
-            keep(node, refused).await.unwrap_err();
+            save_summary(node, refused).await.unwrap_err();
         }
-        for id in 2..=MAX_PER_REPORTER {
-            assert_eq!(keep(node, report(id)).await.is_ok(), id < MAX_PER_REPORTER);
+        for id in 2..=MAX_REPORTS_PER_REPORTER {
+            assert_eq!(
+                save_summary(node, report(id)).await.is_ok(),
+                id < MAX_REPORTS_PER_REPORTER
+            );
         }
         let name = daily_record_name(begin.as_secs() / SECONDS_PER_DAY, "example.org");
         let day = saved(&fixture.store.snapshot(), &DMARC_REPORTS, DEFAULT_TENANT, &name);

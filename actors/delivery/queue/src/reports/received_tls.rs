@@ -24,13 +24,15 @@ use store::{
 
 use super::{
     SECONDS_PER_DAY, daily_record_name,
-    received::{KEPT_DAYS, MAX_REPORTS, ReportError, add_to_day, check_room, day_of, kept_days},
+    received::{
+        KEPT_DAYS, MAX_REPORTS, ReportError, add_to_day, check_duplicate_and_limits, day_of, kept_days,
+    },
 };
 
 /// How many causes of failed TLS sessions `tls reports` lists.
 const MAX_CAUSES: usize = 40;
 
-pub(super) async fn keep(node: &Node, report: TlsReport) -> Result<(), ReportError> {
+pub(super) async fn save_summary(node: &Node, report: TlsReport) -> Result<(), ReportError> {
     let day = day_of(node, report.begin)?;
     let domains = node
         .read(move |store| by_local_domain(store, report.domains))
@@ -88,7 +90,7 @@ fn build_save_command(
     let old = saved(&store.snapshot(), &TLS_REPORTS, tenant, &name)?;
     let mut reports = old.clone().map(|old| old.reports).unwrap_or_default();
     let known = Vec::from_iter(reports.iter().map(|report| (&*report.reporter, &*report.id)));
-    check_room(&known, &summary.reporter, &summary.id)?;
+    check_duplicate_and_limits(&known, &summary.reporter, &summary.id)?;
 
     reports.push(summary);
     let expires = Timestamp::from_secs((day + KEPT_DAYS + 1) * SECONDS_PER_DAY);

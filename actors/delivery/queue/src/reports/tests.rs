@@ -44,7 +44,7 @@ pub(super) async fn first_report(
     args: &Args<impl ReportKind>,
 ) -> (Arc<Spooled>, String) {
     let mut changes = fixture.store.changes();
-    args.work(config, "/test").await.unwrap();
+    args.save_counts_and_send_reports(config, "/test").await.unwrap();
     let queued = store::read::spool::tenants(&fixture.store.snapshot()).unwrap();
     assert!(!queued.is_empty(), "no report was queued");
     let report = loop {

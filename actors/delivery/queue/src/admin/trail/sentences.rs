@@ -17,7 +17,7 @@ use store::{
     view::View,
 };
 
-use super::{DeliveryState, FoundMessage, VisibleMessage, sees_content};
+use super::{DeliveryState, FoundMessage, VisibleMessage, may_see_content};
 use crate::admin::{selection::find, why::explain_all};
 
 /// Tell what happened to a message, in sentences
@@ -143,8 +143,8 @@ fn connection(arrival: &Arrival) -> Option<DescribedStep> {
     })
 }
 
-/// The step that lists the results of the checks at a message's arrival. Mail without an SMTP client gets no such step, because its
-/// `verdicts` only name the message that caused it.
+/// Builds the history step that lists the results of the sender checks at a message's arrival. Returns `None` for mail without an
+/// SMTP client, such as a bounce: its `verdicts` hold no check results, only the id of the message that caused it.
 fn checks(arrival: &Arrival) -> Option<DescribedStep> {
     if arrival.peer.is_none() || arrival.verdicts.is_empty() {
         return None;
@@ -161,12 +161,12 @@ fn checks(arrival: &Arrival) -> Option<DescribedStep> {
 }
 
 impl VisibleMessage {
-    /// The display name of a recipient, if the caller may see that recipient. Numbers beyond the envelope's recipients belong to
-    /// the archive and to webhooks.
+    /// The display name of a recipient, if the caller may see that recipient. Recipient numbers after the last envelope recipient
+    /// stand for the archive copy and for webhook events.
     fn name(&self, number: RecipientNumber, caller: &Caller) -> Option<String> {
         match self.recipients.iter().find(|(other, _)| *other == number.get()) {
             Some((_, name)) => Some(name.clone()),
-            None if caller.reach.level() < Level::Tenant || !sees_content(caller) => None,
+            None if caller.reach.level() < Level::Tenant || !may_see_content(caller) => None,
             None if self.recipients.len() < MAX_TRAIL_RECIPIENTS => {
                 Some("the archive or a webhook".to_owned())
             }
@@ -183,7 +183,7 @@ impl VisibleMessage {
     ) -> Result<DescribedStep, Problem> {
         let name = recipient.as_deref().unwrap_or_default();
         let reason = |why: &Reason| match why.kind {
-            ReasonKind::Crashed if !sees_content(caller) => "a delivery has crashed".to_owned(),
+            ReasonKind::Crashed if !may_see_content(caller) => "a delivery has crashed".to_owned(),
             _ => why.text.clone(),
         };
         let (kind, what, why) = match &step.event {
@@ -237,8 +237,9 @@ impl VisibleMessage {
                 ("held", format!("Delivery to {name} was put on hold"), reason(why))
             }
             TrailEvent::Filtered { note } => {
-                // The filter's note can quote the message, so only callers who may read mail see the note.
-                let why = if sees_content(caller) {
+                // The note that a mail filter left in the history can quote the message, so only callers who may read mail see the
+                // note.
+                let why = if may_see_content(caller) {
                     note
                 } else {
                     "The details need the right to read mail."

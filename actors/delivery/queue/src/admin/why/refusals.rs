@@ -1,18 +1,21 @@
 //! Advises an administrator on another server's refusal, according to the refusal's scope and cause.
 
 use crate::{
-    remote::recorded_reply::judge_recorded,
+    remote::recorded_reply::classify_recorded_refusal,
     replies::{RefusalCause, Scope, block_texts::is_block},
 };
 
-/// The advice for mail that a site's pause holds back. The recorded reason says whether the pause is for all mail, for forwarded
-/// mail, or for one domain's mail.
-pub(super) const PAUSED: &str = "the provider has asked for less such mail, or has not answered; if that recurs, look for a stolen account or forwarded spam";
+/// The advice for mail that waits because we have paused sending to the receiving site (a provider's mail servers). The recorded
+/// reason says whether the pause is for all mail, for forwarded mail, or for one domain's mail.
+pub(super) const PAUSE_ADVICE: &str = "the provider has asked for less such mail, or has not answered; if that recurs, look for a stolen account or forwarded spam";
 
 /// The setting related to a recorded refusal, if any, and the advice for the administrator. Returns `None` if the reason quotes no
 /// SMTP reply.
-pub(super) fn remedy(reason: &str, is_forwarded: bool) -> Option<(Option<&'static str>, &'static str)> {
-    let judgement = judge_recorded(reason)?;
+pub(super) fn advice_for_refusal(
+    reason: &str,
+    is_forwarded: bool,
+) -> Option<(Option<&'static str>, &'static str)> {
+    let judgement = classify_recorded_refusal(reason)?;
     if judgement.cause != Some(RefusalCause::ReverseName) && is_block(reason) {
         return Some((
             Some("outbound.fallback"),
@@ -20,7 +23,7 @@ pub(super) fn remedy(reason: &str, is_forwarded: bool) -> Option<(Option<&'stati
         ));
     }
     if let Some(cause) = judgement.cause {
-        return Some(remedy_for_cause(cause, is_forwarded));
+        return Some(advice_for_failed_check(cause, is_forwarded));
     }
 
     let remedy = match judgement.scope {
@@ -47,14 +50,20 @@ pub(super) fn remedy(reason: &str, is_forwarded: bool) -> Option<(Option<&'stati
 }
 
 /// The advice for a session that the server ended with a reply about a failed sender check, such as SPF or reverse DNS.
-pub(super) fn remedy_for_ended_session(
+pub(super) fn advice_for_ended_session(
     reason: &str,
     is_forwarded: bool,
 ) -> Option<(Option<&'static str>, &'static str)> {
-    Some(remedy_for_cause(judge_recorded(reason)?.cause?, is_forwarded))
+    Some(advice_for_failed_check(
+        classify_recorded_refusal(reason)?.cause?,
+        is_forwarded,
+    ))
 }
 
-const fn remedy_for_cause(cause: RefusalCause, is_forwarded: bool) -> (Option<&'static str>, &'static str) {
+const fn advice_for_failed_check(
+    cause: RefusalCause,
+    is_forwarded: bool,
+) -> (Option<&'static str>, &'static str) {
     let remedy = match cause {
         RefusalCause::ReverseName => {
             return (

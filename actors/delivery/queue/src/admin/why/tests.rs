@@ -86,7 +86,7 @@ fn a_domain_that_cannot_be_reached_is_explained() {
         ),
         (QueueState::not_running(), "not running", "start the server"),
     ] {
-        let said = explain_wait(&Pending {
+        let said = explain_wait(&PendingRecipient {
             id: MessageId::from_bytes([0; 16]),
             message: &message(),
             recipient: &recipient,
@@ -300,7 +300,7 @@ fn every_reason_is_explained() {
             "none needed",
         ),
     ] {
-        let said = explain_wait(&Pending {
+        let said = explain_wait(&PendingRecipient {
             id: MessageId::from_bytes([0; 16]),
             message: &message(),
             recipient: &recipient,
@@ -327,7 +327,7 @@ fn advice(reason: Reason, is_forwarded: bool) -> String {
         }),
         ..recipient(RecipientState::Due(at(150)), 1)
     };
-    let pending = Pending {
+    let pending = PendingRecipient {
         id: MessageId::from_bytes([0; 16]),
         message: &message(),
         recipient: &recipient,

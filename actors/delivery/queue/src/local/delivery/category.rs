@@ -10,7 +10,7 @@ use spam::Categories;
 use spam_signals::Category;
 use store::{command::Command, key::filter::ModelKey, store::Store};
 
-use super::{DeliveryAttempt, MAX_CRASHES_SCANNING, State};
+use super::{DeliveryAttempt, MAX_CRASHES_WITH_PARSING, State};
 
 impl State {
     /// Returns the flags that mark a message's inbox category: one keyword, or none for mail from people and while categories are
@@ -22,7 +22,7 @@ impl State {
         account: AccountId,
         private_fields: &str,
     ) -> Flags {
-        if attempt.restrictions.no_category || attempt.deaths >= MAX_CRASHES_SCANNING {
+        if attempt.restrictions.no_category || attempt.deaths >= MAX_CRASHES_WITH_PARSING {
             return Flags::default();
         }
 

@@ -38,7 +38,12 @@ type ProvenComplaint = (TenantId, MessageId, EmailAddress);
 impl State {
     /// Saves the summary of an incoming DMARC or TLS report. The report mail is delivered even if that fails.
     pub(super) async fn summarise_report(&self, attempt: &DeliveryAttempt) {
-        let kept = async { self.read_report(attempt).await?.keep(&self.args.node).await };
+        let kept = async {
+            self.read_report(attempt)
+                .await?
+                .save_summary(&self.args.node)
+                .await
+        };
         if let Err(error) = kept.await {
             tracing::info!(target: "angarium::queue", message = %attempt.recipient.message, why = %error, "TLS or DMARC report ignored");
         }

@@ -17,10 +17,10 @@ use store::{
 };
 
 use super::{
-    AttemptError, AttemptResult, DeliveryAttempt, Findings, MAX_CRASHES_SCANNING, State,
+    AttemptError, AttemptResult, DeliveryAttempt, MAX_CRASHES_WITH_PARSING, SpamFindings, State,
     category::has_category,
-    scan::skip,
-    scripts::{Decision, ScriptJob},
+    scan::skip_bytes,
+    scripts::{ScriptJob, ScriptResult},
 };
 use crate::attempt::Failure;
 
@@ -31,17 +31,17 @@ impl State {
         &self,
         attempt: &DeliveryAttempt,
         account: AccountId,
-        findings: Findings,
+        findings: SpamFindings,
     ) -> AttemptResult {
         self.args.directory.snapshot().require_loaded(self.args.tenant)?;
 
         let mut restrictions = attempt.restrictions.clone();
-        // Scripts may not send mail for a fetched message. A reply would come from an address that the sender never wrote to, and a
-        // redirect could loop back to the provider.
-        if attempt.fetched().is_some() {
+        // Scripts may not send mail for a message that was fetched from the user's account at another provider. A reply would come
+        // from an address that the sender never wrote to, and a redirect could loop back to the provider.
+        if attempt.fetch_metadata().is_some() {
             restrictions.no_sending = Some("the message was fetched from a connected account".to_owned());
         }
-        if attempt.crashes.count >= MAX_CRASHES_SCANNING {
+        if attempt.crashes.count >= MAX_CRASHES_WITH_PARSING {
             restrictions.no_scripts = Some("the delivery crashed repeatedly".to_owned());
         }
 
@@ -66,7 +66,10 @@ impl State {
     async fn run_scripts(&self, attempt: &DeliveryAttempt, job: ScriptJob) -> AttemptResult {
         let account = job.account;
         let is_junk = job.findings.junk.is_some();
-        let decided = self.args.node.read_for(account, move |store| job.decide(store));
+        let decided = self
+            .args
+            .node
+            .read_for(account, move |store| job.run_and_resolve_scripts(store));
         let decision = decided.await?.map_err(Failure::local_error)?;
         let mut notes = decision.plan.notes.clone();
 
@@ -94,10 +97,10 @@ impl State {
         if !decision.plan.is_rejected
             && let Some(report) = self.success_report(attempt).await
         {
-            sent.push(with_data(report));
+            sent.push(pair_with_stored_text(report));
         }
 
-        // This settlement is recorded only if the scripts store no copy.
+        // The result to record for the recipient if the scripts store the message in no mailbox.
         let unfiled = if decision.plan.is_rejected {
             Settlement::Bounced {
                 why: Reason::new(ReasonKind::Refused, "rejected by a Sieve script of the recipient"),
@@ -153,7 +156,7 @@ impl State {
         &self,
         attempt: &DeliveryAttempt,
         account: AccountId,
-        decision: &Decision,
+        decision: &ScriptResult,
         filings: &mut [Filing],
     ) {
         if filings.is_empty() || decision.copies.iter().any(|(_, copy)| has_category(&copy.flags)) {
@@ -168,12 +171,13 @@ impl State {
         }
     }
 
-    /// Prepares the storing of copies that have the same header. The copies share the text in the spool, unless a script edited the
-    /// header or the added fields are too long for a prefix. Also returns whether the message may have a calendar part.
+    /// Prepares the text and the index data for the mailbox copies that have the same header. The copies share the text in the
+    /// spool, unless a script edited the header, or the added header fields are too long to be stored separately in front of that
+    /// text. Also returns whether the message may have a calendar part.
     async fn prepare_filing(
         &self,
         attempt: &DeliveryAttempt,
-        decision: &Decision,
+        decision: &ScriptResult,
         copies: &[(MailboxId, StoredCopy)],
     ) -> AttemptResult<(Filing, bool)> {
         // If a script has edited the header, drop the field that certifies a logged-in author: the author did not write the edited
@@ -198,7 +202,7 @@ impl State {
         let (edited, prefix) = match replaced {
             Some(octets) => {
                 let writer = self
-                    .rewrite(attempt, self.args.node.ids.id(), fields, octets, |_| {})
+                    .write_with_new_header(attempt, self.args.node.ids.id(), fields, octets, |_| {})
                     .await?;
                 (Some(Arc::new(writer.seal_pending())), all.slice(..private.len()))
             }
@@ -224,7 +228,7 @@ impl State {
                 .collect(),
         };
 
-        if let Some(fetched) = attempt.fetched() {
+        if let Some(fetched) = attempt.fetch_metadata() {
             filing.internal_date = fetched.date;
             for (_, flags) in &mut filing.mailboxes {
                 flags.system = flags.system.with(fetched.flags);
@@ -233,9 +237,9 @@ impl State {
         Ok((filing, scanned.may_have_calendar))
     }
 
-    /// Writes a new copy of the message's text in which `fields` replace the first `replaced` bytes. Each piece that is written is
+    /// Writes a new copy of the message's text in which `fields` replace the first `replaced` bytes. All bytes that are written are
     /// also passed to `inspect`, for example for signing.
-    pub(super) async fn rewrite(
+    pub(super) async fn write_with_new_header(
         &self,
         attempt: &DeliveryAttempt,
         id: BlobId,
@@ -248,7 +252,7 @@ impl State {
         writer.push(fields).await?;
         for number in 0..attempt.spool.blob.chunks {
             let chunk = self.chunk(attempt, number).await?;
-            let rest = skip(&chunk, &mut replaced);
+            let rest = skip_bytes(&chunk, &mut replaced);
             inspect(rest);
             writer.push(rest).await?;
         }
@@ -257,7 +261,7 @@ impl State {
 }
 
 /// Pairs a DSN with its stored text, as the `Deliver` command requires. A DSN always fits into one chunk.
-fn with_data(report: Accept) -> (Accept, Arc<PendingBlob>) {
+fn pair_with_stored_text(report: Accept) -> (Accept, Arc<PendingBlob>) {
     let sealed = SealedBlob {
         blob: report.spooled.blob.clone(),
         last_chunk: report.last_chunk.clone(),

@@ -22,11 +22,11 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::{Args, AttemptResult, DeliveryAttempt, State};
 
 /// How often an attempt rereads the calendar after a client or another node has changed the calendar concurrently.
-const MAX_RACES: u32 = 4;
+const MAX_CALENDAR_CONFLICTS: u32 = 4;
 
 /// How many deliveries may hold or wait for one account's calendar lock. Further deliveries are deferred, so that workers remain
 /// for other mail.
-const MAX_WAITING: usize = 8;
+const MAX_DELIVERIES_PER_CALENDAR_LOCK: usize = 8;
 
 /// After this many deferred attempts, which take about 20 minutes, an invitation is delivered without changing the calendar.
 const MAX_DEFERRALS: u32 = 30;
@@ -43,12 +43,12 @@ const BUSY: &str = "too many messages are waiting to change the recipient's cale
 /// Each node has its own locks. Between nodes the store detects conflicts, and the delivery that loses tries again.
 #[derive(Clone, Default)]
 pub struct CalendarLocks {
-    waiting: Arc<KeyedSemaphore<AccountId, MAX_WAITING>>,
+    waiting: Arc<KeyedSemaphore<AccountId, MAX_DELIVERIES_PER_CALENDAR_LOCK>>,
     changing: Arc<KeyedSemaphore<AccountId, 1>>,
 }
 
 impl CalendarLocks {
-    /// Locks the calendars of an account. Fails immediately if [`MAX_WAITING`] deliveries already hold or await the lock.
+    /// Locks the calendars of an account. Fails immediately if [`MAX_DELIVERIES_PER_CALENDAR_LOCK`] deliveries already hold or await the lock.
     async fn lock(&self, account: AccountId) -> Result<[OwnedSemaphorePermit; 2], ()> {
         let waiting = self.waiting.of(account).try_acquire_owned().map_err(drop)?;
         let changing = self.changing.of(account).acquire_owned().await.map_err(drop)?;
@@ -57,8 +57,8 @@ impl CalendarLocks {
 }
 
 impl State {
-    /// Builds the commands that apply an invitation or reply to the account's calendar, and a note for the trail. Returns `None` if
-    /// the delivery must be deferred. A meeting room's automatic answer is added to `deliver`.
+    /// Builds the commands that apply an invitation or reply to the account's calendar, and a note for the trail (delivery
+    /// history). Returns `None` if the delivery must be deferred. A meeting room's automatic answer is added to `deliver`.
     pub(super) async fn change_calendar(
         &self,
         attempt: &DeliveryAttempt,
@@ -97,8 +97,8 @@ impl State {
             }
             Err(error) => {
                 let (_, note) = unchanged(&error.problem().to_string())?;
-                // Still save the records about the meeting that was not entered. Without those records, the user would have to
-                // enter later updates by hand.
+                // The meeting could not be added to the calendar, but still save the records that track its invitation. Without
+                // those records, the user would have to apply later updates of the meeting by hand.
                 Some((user.not_entered(part).await.unwrap_or_default(), note))
             }
         }
@@ -134,7 +134,7 @@ impl State {
             next_due: self.args.node.clock.timestamp() + wait,
             why: Reason::new(ReasonKind::LocalError, BUSY),
         };
-        self.settle(attempt, deferred, None)
+        self.build_settle_command(attempt, deferred, None)
     }
 
     /// Builds a new command after the store has rejected a delivery together with its calendar change. If the delivery itself
@@ -150,10 +150,10 @@ impl State {
             rejection,
             Rejected::Stale(_) | Rejected::Exists(_) | Rejected::NoSuchMailbox
         );
-        let has_lost = is_race && restrictions.races > MAX_RACES;
+        let has_lost = is_race && restrictions.races > MAX_CALENDAR_CONFLICTS;
 
-        // Another node's deliveries can win every race until they run out of mail for this calendar, so defer instead of giving up
-        // the calendar change.
+        // Deliveries on another node may keep changing this calendar first, until they run out of mail for it. So defer the message
+        // instead of delivering it without the calendar change.
         if has_lost && self.args.node.divides_work() && attempt.number <= MAX_DEFERRALS {
             return Ok(self.defer_for_calendar(attempt));
         }

@@ -15,12 +15,12 @@ use store::{
 };
 use telemetry::FILTER_SIGNALS_JUNK;
 
-use super::{AttemptResult, DeliveryAttempt, Findings, State};
+use super::{AttemptResult, DeliveryAttempt, SpamFindings, State};
 use crate::{attempt::Failure, provenance::original_address};
 
 /// The relation between an account and the sender of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Sender {
+enum SenderFamiliarity {
     Stranger,
     /// The account knows the sender. The text says why, for the X-Angarium-Known header field.
     Known(&'static str),
@@ -30,7 +30,7 @@ enum Sender {
 
 /// The filter that has classified a message as junk: the built-in signals or a trained model.
 #[derive(Debug, PartialEq, Eq)]
-enum Cause {
+enum JunkFilter {
     Signals,
     Model,
 }
@@ -43,7 +43,7 @@ impl State {
         attempt: &DeliveryAttempt,
         account: AccountId,
         owner: &EmailAddress,
-    ) -> AttemptResult<Findings> {
+    ) -> AttemptResult<SpamFindings> {
         let message = &attempt.spool.message;
         let original = original_address(&attempt.spool.recipient);
         let mut fields = delivery_fields(&message.reverse_path, &original, owner);
@@ -60,12 +60,12 @@ impl State {
             || report
                 .as_ref()
                 .is_some_and(|it| it.points() >= Points::JUNK || it.has_warning());
-        let mut sender = Sender::Stranger;
+        let mut sender = SenderFamiliarity::Stranger;
         if is_suspect {
             let is_aligned = report.as_ref().is_some_and(|it| it.is_author_proven);
             sender = Box::pin(self.classify_sender(attempt, account, is_aligned)).await?;
         }
-        if let Sender::Known(reason) = sender {
+        if let SenderFamiliarity::Known(reason) = sender {
             fields += &format!("X-Angarium-Known: {reason}\r\n");
             report.iter_mut().for_each(Report::trust_author);
         }
@@ -90,16 +90,16 @@ impl State {
         // If the message was already marked as junk at its arrival, that reason takes precedence.
         let mut junk = message.screening.junk.clone();
         match cause.filter(|_| junk.is_none()) {
-            Some(Cause::Signals) => {
+            Some(JunkFilter::Signals) => {
                 FILTER_SIGNALS_JUNK.count(1);
                 let points = points.expect_or_default("signals are the cause only with points");
                 let reason = junk.insert(points.as_reason());
                 fields += &format!("X-Angarium-Junk: {reason}\r\n");
             }
-            Some(Cause::Model) => junk = verdict.map(|it| it.reason),
+            Some(JunkFilter::Model) => junk = verdict.map(|it| it.reason),
             None => {}
         }
-        Ok(Findings {
+        Ok(SpamFindings {
             private_fields: fields,
             junk,
             points,
@@ -128,7 +128,7 @@ impl State {
             is_author_proven: message.screening.is_author_proven,
             sample: match message.recipients {
                 1 => SharedSample::default(),
-                _ => args.recent.shared(attempt.recipient.message).sample,
+                _ => args.recent.shared_analysis(attempt.recipient.message).sample,
             },
         };
         args.spam_filter
@@ -141,16 +141,16 @@ impl State {
         attempt: &DeliveryAttempt,
         account: AccountId,
         is_aligned: bool,
-    ) -> AttemptResult<Sender> {
+    ) -> AttemptResult<SenderFamiliarity> {
         let args = &self.args;
         let message = &attempt.spool.message;
         if is_notice_of_server(message) {
-            return Ok(Sender::Known("this server has written it"));
+            return Ok(SenderFamiliarity::Known("this server has written it"));
         }
 
         let beginning = self.chunk(attempt, 0).await?;
         let Some(author) = spam::only_author(spam::header_of(&beginning)) else {
-            return Ok(Sender::Stranger);
+            return Ok(SenderFamiliarity::Stranger);
         };
         let is_proven = is_aligned || message.screening.is_author_proven;
         let owner = ModelKey {
@@ -162,17 +162,17 @@ impl State {
         let read = move |store: &Store| {
             let view = store.snapshot();
             match Standing::read(&view, owner, &address, is_proven)? {
-                Standing::Junked => Ok(Sender::Junked),
-                Standing::Welcome if is_proven => Ok(Sender::Known(
+                Standing::Junked => Ok(SenderFamiliarity::Junked),
+                Standing::Welcome if is_proven => Ok(SenderFamiliarity::Known(
                     "you have written to the sender, or taken their mail out of Junk",
                 )),
                 Standing::Welcome | Standing::Unknown => {
                     let is_reply = spam::answers_sent_mail(&view, owner, spam::header_of(&beginning));
                     is_reply.map(|is_reply| {
                         if is_reply {
-                            Sender::Known("it answers a message of yours")
+                            SenderFamiliarity::Known("it answers a message of yours")
                         } else {
-                            Sender::Stranger
+                            SenderFamiliarity::Stranger
                         }
                     })
                 }
@@ -185,14 +185,14 @@ impl State {
             .map_err(Failure::local_error)?;
 
         // Search the contacts only for a verified author. The server has checked the address of a user who logged in.
-        let may_be_contact = sender == Sender::Stranger && (is_proven || message.login.is_some());
+        let may_be_contact = sender == SenderFamiliarity::Stranger && (is_proven || message.login.is_some());
         if may_be_contact
             && self
                 .knows(account, author)
                 .await
                 .map_err(|error| Failure::local_error(error.problem()))?
         {
-            return Ok(Sender::Known(
+            return Ok(SenderFamiliarity::Known(
                 "the sender is a colleague or in your contacts, or you have written to them",
             ));
         }
@@ -216,18 +216,22 @@ fn is_notice_of_server(message: &SpoolMessage) -> bool {
 
 /// Decides which filter, if any, makes a message junk. A model with little training needs confirmation. `points` is `None` for a
 /// message that was not scored, such as mail from a trusted gateway.
-fn junk_cause(points: Option<Points>, verdict: Option<&Verdict>, sender: Sender) -> Option<Cause> {
-    if matches!(sender, Sender::Known(_)) {
+fn junk_cause(
+    points: Option<Points>,
+    verdict: Option<&Verdict>,
+    sender: SenderFamiliarity,
+) -> Option<JunkFilter> {
+    if matches!(sender, SenderFamiliarity::Known(_)) {
         return None;
     }
     if points >= Some(Points::JUNK) {
-        return Some(Cause::Signals);
+        return Some(JunkFilter::Signals);
     }
 
     let verdict = verdict.filter(|it| it.is_junk)?;
     let is_confirmed = points.map_or(!verdict.is_newsletter, |points| points >= Points::SUSPICIOUS);
-    if !verdict.is_young || is_confirmed || sender == Sender::Junked {
-        Some(Cause::Model)
+    if !verdict.is_young || is_confirmed || sender == SenderFamiliarity::Junked {
+        Some(JunkFilter::Model)
     } else {
         None
     }
@@ -239,15 +243,45 @@ mod tests {
 
     #[test]
     fn a_young_model_needs_a_second_opinion() {
-        let known = Sender::Known("");
+        let known = SenderFamiliarity::Known("");
         for (tenths, is_young, is_newsletter, sender, wanted) in [
-            (Some(29), true, false, Sender::Stranger, None),
-            (Some(30), true, true, Sender::Stranger, Some(Cause::Model)),
-            (Some(0), true, true, Sender::Junked, Some(Cause::Model)),
-            (Some(0), false, true, Sender::Stranger, Some(Cause::Model)),
-            (None, true, true, Sender::Stranger, None),
-            (None, true, false, Sender::Stranger, Some(Cause::Model)),
-            (Some(50), true, false, Sender::Stranger, Some(Cause::Signals)),
+            (Some(29), true, false, SenderFamiliarity::Stranger, None),
+            (
+                Some(30),
+                true,
+                true,
+                SenderFamiliarity::Stranger,
+                Some(JunkFilter::Model),
+            ),
+            (
+                Some(0),
+                true,
+                true,
+                SenderFamiliarity::Junked,
+                Some(JunkFilter::Model),
+            ),
+            (
+                Some(0),
+                false,
+                true,
+                SenderFamiliarity::Stranger,
+                Some(JunkFilter::Model),
+            ),
+            (None, true, true, SenderFamiliarity::Stranger, None),
+            (
+                None,
+                true,
+                false,
+                SenderFamiliarity::Stranger,
+                Some(JunkFilter::Model),
+            ),
+            (
+                Some(50),
+                true,
+                false,
+                SenderFamiliarity::Stranger,
+                Some(JunkFilter::Signals),
+            ),
             (Some(100), false, false, known, None),
         ] {
             let verdict = Verdict {

@@ -1,6 +1,6 @@
 //! Handles mail to a mailing list: a bounce, an unsubscribe request, or a post. A post is rewritten with the list's header fields,
-//! as a new message for [`Route::Members`], which `members` distributes. While a post waits for a moderator, that new message is in
-//! quarantine.
+//! and queued as a new message with the route [`Route::Members`]. The module `members` then distributes that message. While a post
+//! waits for a moderator, that new message is in quarantine.
 
 use std::time::Duration;
 
@@ -34,9 +34,9 @@ use crate::{
     moderation::notice,
 };
 
-/// A list member is suspended when this many different posts have bounced within [`BOUNCE_MEMORY`].
+/// A list member is suspended when this many different posts have bounced within [`BOUNCE_COUNTING_PERIOD`].
 const MAX_BOUNCES: usize = 3;
-const BOUNCE_MEMORY: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const BOUNCE_COUNTING_PERIOD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 impl From<Problem> for AttemptError {
     fn from(problem: Problem) -> Self {
@@ -103,14 +103,14 @@ impl State {
             Some(post) => self.count_member_bounce(attempt, &list, &member, post).await,
             None => {
                 let reply = format!("{} has unsubscribed", member.address);
-                Ok(self.settle_with_changes(attempt, reply, vec![list.removal(number)]))
+                Ok(self.build_delivered_batch(attempt, reply, vec![list.removal(number)]))
             }
         }
     }
 
     /// Builds the command that ends the attempt for a bounce or an unsubscribe request without acting on that mail.
     fn ignore_list_mail(&self, attempt: &DeliveryAttempt, reason: &str) -> Command {
-        self.settle_with_changes(attempt, format!("ignored: {reason}"), Vec::new())
+        self.build_delivered_batch(attempt, format!("ignored: {reason}"), Vec::new())
     }
 
     /// Builds the command that counts a bounce of the post `post` against a member, if the bounce reports a permanent failure.
@@ -141,7 +141,7 @@ impl State {
             updated.bounces.len(),
             member.address
         );
-        Ok(self.settle_with_changes(attempt, reply, vec![Command::Save(save)]))
+        Ok(self.build_delivered_batch(attempt, reply, vec![Command::Save(save)]))
     }
 
     /// Returns the member's record with one more bounce, suspended if the limit is reached. Each post counts only once, because
@@ -151,7 +151,7 @@ impl State {
         let now = self.args.node.clock.steady();
         member
             .bounces
-            .retain(|(other, at)| *other != post && now.since(*at) < BOUNCE_MEMORY);
+            .retain(|(other, at)| *other != post && now.since(*at) < BOUNCE_COUNTING_PERIOD);
         member.bounces.insert(0, (post, now));
         member.bounces.truncate(MAX_BOUNCES);
         member.last_bounce = Some(truncate_for_record(reason.replace(char::is_control, "?")));
@@ -161,15 +161,15 @@ impl State {
         member
     }
 
-    /// Builds an atomic batch that applies `changes` and marks the recipient as delivered. The settlement comes last, because it
-    /// may free the stored text that the changes share.
-    pub(super) fn settle_with_changes(
+    /// Builds an atomic batch that applies `changes` and marks the recipient as delivered. The recipient's result is the last
+    /// command, because it may free the stored text that the new messages in `changes` share.
+    pub(super) fn build_delivered_batch(
         &self,
         attempt: &DeliveryAttempt,
         reply: String,
         mut changes: Vec<Command>,
     ) -> Command {
-        changes.push(self.settle(attempt, Settlement::Delivered { reply }, None));
+        changes.push(self.build_settle_command(attempt, Settlement::Delivered { reply }, None));
         Command::Batch(Batch(changes))
     }
 
@@ -193,11 +193,11 @@ impl State {
             PostVerdict::Distribute => None,
             PostVerdict::Hold(reason) => Some(reason),
             PostVerdict::Refuse(status, reason) => {
-                let settler = self.settler(attempt);
+                let builder = self.result_builder(attempt);
                 let failure = Failure::explained(ReasonKind::Refused, status, reason);
                 return Ok(Command::Settle(
-                    settler
-                        .settle_list_refusal(attempt.recipient, attempt.number, &failure)
+                    builder
+                        .build_list_refusal_command(attempt.recipient, attempt.number, &failure)
                         .await,
                 ));
             }
@@ -205,14 +205,14 @@ impl State {
 
         let id: MessageId = self.args.node.ids.id();
         let fields = [
-            self.trace_field(attempt, id, &list.address).as_bytes(),
+            self.compose_received_field(attempt, id, &list.address).as_bytes(),
             &original.screening.fields,
             &original.signatures,
             &PostHeader(&header).for_list(&list.address, &list.settings.name),
         ]
         .concat();
         let writer = self
-            .rewrite(attempt, id.id().into(), &fields, header.len(), |_| {})
+            .write_with_new_header(attempt, id.id().into(), &fields, header.len(), |_| {})
             .await?;
 
         let mut changes = Vec::new();
@@ -229,7 +229,7 @@ impl State {
         accepts.push(Accept::generated(spooled, writer.seal(), &self.path));
         accepts.extend(self.success_report(attempt).await);
         changes.extend(accepts.into_iter().map(Command::Accept));
-        Ok(self.settle_with_changes(attempt, format!("250 2.0.0 Ok, accepted as {id}"), changes))
+        Ok(self.build_delivered_batch(attempt, format!("250 2.0.0 Ok, accepted as {id}"), changes))
     }
 
     /// Creates the envelope of a new message that shares the stored text of the attempt's message. The caller adds the recipients.
@@ -248,8 +248,8 @@ impl State {
         spooled
     }
 
-    /// Creates the envelope of a post for the members that follow the member number `after`. The post keeps its sender, who gets a
-    /// bounce if the post is rejected or expires.
+    /// Creates the envelope of a post for the list members whose number is greater than `after`, or for all members. The post keeps
+    /// its sender, who gets a bounce if the post is rejected or expires.
     pub(super) fn build_post_for_members(
         &self,
         attempt: &DeliveryAttempt,
@@ -316,7 +316,8 @@ impl State {
             .list_signer(list)?
             .token(TokenPurpose::Moderate(held.id()), 0, 0);
         let link = list.link(&attempt.config, &format!("{token}/{held}"));
-        // Replace the "copy" mark that `derive_message` has set: the notice is a report about the held post.
+        // `derive_message` has recorded the notice as a copy of the incoming message. Record it as a report about the held post
+        // instead.
         spooled.arrival.verdicts.clear();
         spooled.arrival.add_mark(Mark::MadeFrom(Relation::Report, held));
         if link.is_some() {
@@ -325,7 +326,7 @@ impl State {
 
         let (before, after) = notice(&attempt.config, list, (id, at), (held, reason), link);
         let mut signer = AuthorSigner::new(node, &self.args.directory, Some(&list.address)).await?;
-        let written = self.rewrite(attempt, id.id().into(), before.as_bytes(), 0, |it| {
+        let written = self.write_with_new_header(attempt, id.id().into(), before.as_bytes(), 0, |it| {
             signer.feed(it)
         });
         let mut writer = written.await?;

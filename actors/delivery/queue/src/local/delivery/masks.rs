@@ -27,7 +27,7 @@ use crate::{
 impl State {
     /// Records that mail has arrived for a masked address, and returns header fields for the account's copy. This happens before
     /// the mail is stored, so that the user cannot reply before the record exists.
-    pub(super) async fn record_masked(
+    pub(super) async fn record_mail_to_masked_address(
         &self,
         attempt: &DeliveryAttempt,
         account: AccountId,
@@ -57,7 +57,7 @@ impl State {
 
     /// Returns the header fields that tell a recipient which account wrote a message from a masked address. The result is empty
     /// unless the writer and the recipient belong to the same tenant.
-    pub(super) async fn writer_fields(
+    pub(super) async fn mask_owner_fields(
         &self,
         attempt: &DeliveryAttempt,
         directory: &DirectorySnapshot,
@@ -78,10 +78,9 @@ impl State {
                 mask: mask.clone(),
                 is_automatic_reply: PostHeader(&header).has("auto-submitted", "auto-replied"),
             };
-            let read = self
-                .args
-                .node
-                .read_for(recipient, move |store| passed_on.writer(&store.snapshot()));
+            let read = self.args.node.read_for(recipient, move |store| {
+                passed_on.find_mask_owner(&store.snapshot())
+            });
             writer = read.await?.map_err(Failure::local_error)?;
         }
         let Some(address) = writer.and_then(|account| directory.address(account)) else {
@@ -89,8 +88,8 @@ impl State {
         };
 
         let mut fields = format!("{WRITER_FIELD}: {address}\r\n");
-        // The recipient is the writer. Name the masked address, so that a follow-up on this copy is sent from the mask too,
-        // whichever address the copy went to.
+        // The recipient has written this message from their own masked address. Name the masked address, so that a follow-up to
+        // this copy is sent from the masked address too, whichever address the copy went to.
         if writer == Some(recipient)
             && directory
                 .tenant_of_mask(&attempt.spool.recipient.address)
@@ -102,8 +101,8 @@ impl State {
     }
 }
 
-/// A message from a masked address that has no login. A mailing list or a script has passed it on or written it, or somebody has
-/// forged it.
+/// A message whose author is a masked address (a private alias), but that was not submitted with a login. A mailing list or a
+/// script has passed the message on or written it, or somebody has forged it.
 struct UnauthenticatedMaskMail {
     tenant: TenantId,
     message: MessageId,
@@ -114,7 +113,7 @@ struct UnauthenticatedMaskMail {
 impl UnauthenticatedMaskMail {
     /// Returns the owner of the masked address, if the owner submitted the message or the owner's script sent it. Nobody may
     /// discover the owner by forging the address, or by provoking a vacation reply from it. Does blocking reads of the store.
-    fn writer(&self, view: &View) -> Result<Option<AccountId>, Problem> {
+    fn find_mask_owner(&self, view: &View) -> Result<Option<AccountId>, Problem> {
         let owner = masks::owner(view, self.tenant, &self.mask)?;
         let login = causing_arrival(view, self.tenant, self.message)?.and_then(|arrival| arrival.login);
         if login == owner {
@@ -128,8 +127,8 @@ impl UnauthenticatedMaskMail {
     }
 }
 
-/// Whether the envelope allows that a local user wrote the message from a masked address. This cheap test saves reading the header
-/// of other mail.
+/// Whether, judging by the envelope alone, a local user may have written the message from a masked address (a private alias). This
+/// cheap test saves reading the header of other mail.
 pub(super) fn may_be_from_mask(directory: &DirectorySnapshot, message: &SpoolMessage) -> bool {
     match &message.reverse_path {
         ReversePath::Null => true,

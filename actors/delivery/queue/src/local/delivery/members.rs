@@ -1,6 +1,6 @@
 //! Distributes a mailing list post in steps. Each step is one atomic command: it queues copies for a batch of members, queues a new
-//! message for the remaining members, and settles its own recipient. So each member gets exactly one copy, even if the server is
-//! killed.
+//! message for the remaining members, and marks the step's own message as delivered. So each member gets exactly one copy, even if
+//! the server is killed.
 //!
 //! All these messages share the stored text of the post. Each copy has its own return path, List-Unsubscribe field and DKIM
 //! signatures.
@@ -106,7 +106,7 @@ impl State {
             accepted.push(rest);
         }
         let accept = |spooled| Command::Accept(Accept::sharing(spooled, headline.clone(), &self.path));
-        Ok(self.settle_with_changes(attempt, reply, accepted.into_iter().map(accept).collect()))
+        Ok(self.build_delivered_batch(attempt, reply, accepted.into_iter().map(accept).collect()))
     }
 
     /// How many more messages the tenant's tier allows today. The store enforces the limit; this number only sizes the distribution

@@ -53,7 +53,7 @@ impl State {
             .resolve_in_other_tenant(&directory, &recipient.address)
             .await?
         else {
-            return Ok(self.settle(attempt, discarded_by_route(), None));
+            return Ok(self.build_settle_command(attempt, discarded_by_route(), None));
         };
 
         // Defer instead of waiting for the other tenant's database. Waiting would occupy the delivery actors that this tenant's
@@ -117,7 +117,7 @@ impl State {
 
         let copy = Accept::generated(spooled, sealed, &self.path);
         let reply = copy.reply.clone();
-        Ok(self.settle(attempt, Settlement::Delivered { reply }, Some(copy)))
+        Ok(self.build_settle_command(attempt, Settlement::Delivered { reply }, Some(copy)))
     }
 
     /// Looks up the tenant and the routes that an address has now. Returns `None` if mail for the address is discarded.
@@ -177,7 +177,7 @@ impl State {
         let mut writer = self.args.node.store.blob_writer(tenant, id.id().into());
 
         // A bounce quotes this Received field, so the field names the address that the sender wrote to, not the target of an alias.
-        let trace = self.trace_field(attempt, id, &original_address(&attempt.spool.recipient));
+        let trace = self.compose_received_field(attempt, id, &original_address(&attempt.spool.recipient));
         writer.push(trace.as_bytes()).await?;
 
         for number in 0..attempt.spool.blob.chunks {

@@ -23,7 +23,7 @@ use store::{
 
 use super::{
     Args, AttemptError, AttemptResult, DeliveryAttempt, State,
-    scripts::{Decision, route},
+    scripts::{ScriptResult, route},
 };
 use crate::{attempt::truncate_for_record, provenance::original_address};
 
@@ -35,7 +35,7 @@ impl State {
     pub(super) async fn prepare_outgoing(
         &self,
         attempt: &DeliveryAttempt,
-        decision: &Decision,
+        decision: &ScriptResult,
         Outgoing { to, content }: &Outgoing,
     ) -> AttemptResult<(Accept, Arc<PendingBlob>)> {
         let Args { node, directory, .. } = &self.args;
@@ -82,14 +82,20 @@ impl State {
             OutgoingContent::Redirect {
                 header, is_edited, ..
             } => {
-                let mut fields = self.trace_field(attempt, id, to).into_bytes();
+                let mut fields = self.compose_received_field(attempt, id, to).into_bytes();
                 // Drop Authentication-Results from an edited message. The results do not describe the new text, and the script may
                 // have forged them, so they must not get an ARC seal.
                 let kept = split_header(header).filter(|field| !(*is_edited && is_results_field(field)));
                 fields.extend(kept.flatten());
 
                 let sign = |piece: &[u8]| signer.feed(piece);
-                let writer = self.rewrite(attempt, id.id().into(), &fields, decision.header_octets, sign);
+                let writer = self.write_with_new_header(
+                    attempt,
+                    id.id().into(),
+                    &fields,
+                    decision.header_octets,
+                    sign,
+                );
                 Arc::new(writer.await?.seal_pending())
             }
             OutgoingContent::Composed { text, .. } => {
@@ -106,8 +112,8 @@ impl State {
         Ok((Accept::generated(spooled, blob.sealed.clone(), &self.path), blob))
     }
 
-    /// Fails if a script sends new mail from a masked address while the organisation has turned masks off. A reply to the sender
-    /// stays allowed, but a notification could carry any text to anybody.
+    /// Fails if a script sends new mail from a masked address while the organisation has turned masked addresses (private aliases)
+    /// off. A reply to the sender stays allowed, but a notification could carry any text to anybody.
     fn check_masks_are_allowed(
         &self,
         attempt: &DeliveryAttempt,
@@ -127,8 +133,8 @@ impl State {
         Ok(())
     }
 
-    /// Keeps a redirect from making this server vouch for a forged author, or for header fields that a script has changed under the
-    /// author's name.
+    /// Checks a Sieve redirect, so that this server does not authenticate a forged From address, or header fields that a script has
+    /// changed under the author's name.
     async fn check_redirect(
         &self,
         attempt: &DeliveryAttempt,
@@ -180,7 +186,7 @@ impl State {
         &self,
         id: MessageId,
         attempt: &DeliveryAttempt,
-        decision: &Decision,
+        decision: &ScriptResult,
         content: &OutgoingContent,
     ) -> Spooled {
         let original = &attempt.spool.message;
@@ -206,7 +212,7 @@ impl State {
         match content {
             OutgoingContent::Redirect { is_edited, .. } => {
                 // Mail to a masked address is redirected with the null return path. Otherwise a bounce or vacation reply from the
-                // next server would tell the sender who is behind the mask.
+                // next server would tell the sender who owns the masked address.
                 if self
                     .args
                     .directory
@@ -220,7 +226,8 @@ impl State {
                 spooled.options.utf8 = original.options.utf8 || decision.owner.needs_utf8();
                 spooled.signatures = original.signatures.clone();
                 spooled.screening = Screening {
-                    // The fields with the check results are part of the redirected message's header now.
+                    // Add no header fields: those with the results of the sender checks are already part of the redirected
+                    // message's stored header.
                     fields: Bytes::new(),
                     // Keep the account's junk verdict, so that it also counts where an alias or another account passes the message
                     // on.

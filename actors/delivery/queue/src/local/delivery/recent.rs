@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use spam::SharedSample;
 use tokio::sync::OnceCell;
 
-use super::scan::Content;
+use super::scan::ParsedContent;
 
 const MAX_ACCOUNTS: usize = 10_000;
 
@@ -18,11 +18,11 @@ const MAX_ACCOUNTS: usize = 10_000;
 /// some KiB, and the largest about a MiB.
 const MAX_MESSAGES: usize = 16;
 
-/// The results of parsing and spam-sampling a message. The first delivery computes them, while the deliveries to other recipients
-/// wait.
+/// The results of parsing a message and of extracting its features for the spam filter. The first delivery computes them, while the
+/// deliveries to other recipients wait.
 #[derive(Clone, Default)]
 pub(super) struct SharedAnalysis {
-    pub(super) content: Arc<OnceCell<Arc<Content>>>,
+    pub(super) content: Arc<OnceCell<Arc<ParsedContent>>>,
     pub(super) sample: SharedSample,
 }
 
@@ -48,7 +48,7 @@ impl RecentDeliveries {
         accounts.insert(account)
     }
 
-    pub(super) fn shared(&self, message: MessageId) -> SharedAnalysis {
+    pub(super) fn shared_analysis(&self, message: MessageId) -> SharedAnalysis {
         let mut messages = self.messages.lock();
         let position = messages.iter().position(|(id, _)| *id == message);
         let known = position.and_then(|position| messages.remove(position));

@@ -20,8 +20,8 @@ use super::{
     members::sending_limit_failure,
 };
 use crate::{
-    attempt::{Failure, count_delivered, log_settled},
-    bounce::Settler,
+    attempt::{Failure, count_delivered, log_attempt_result},
+    bounce::ResultCommandBuilder,
 };
 
 /// After this many pauses for an overloaded store, the delivery actor gives the recipient back to the queue.
@@ -42,14 +42,14 @@ fn batched_commands(command: &Command) -> &[Command] {
 }
 
 /// The command within a batch that ends the delivery attempt, or `command` itself if it is no batch.
-fn settling_command(command: &Command) -> &Command {
+fn attempt_ending_command(command: &Command) -> &Command {
     let is_end = |it: &&Command| matches!(it, Command::Deliver(_) | Command::Settle(_));
     batched_commands(command).iter().find(is_end).unwrap_or(command)
 }
 
 impl State {
-    pub(super) fn settler<'a>(&'a self, attempt: &'a DeliveryAttempt) -> Settler<'a> {
-        Settler {
+    pub(super) fn result_builder<'a>(&'a self, attempt: &'a DeliveryAttempt) -> ResultCommandBuilder<'a> {
+        ResultCommandBuilder {
             node: &self.args.node,
             directory: &self.args.directory,
             config: &attempt.config,
@@ -59,15 +59,15 @@ impl State {
     }
 
     /// Builds the command that ends an attempt without storing the message in a mailbox.
-    pub(super) fn settle(
+    pub(super) fn build_settle_command(
         &self,
         attempt: &DeliveryAttempt,
         settlement: Settlement,
         accept: Option<Accept>,
     ) -> Command {
-        let settle = self
-            .settler(attempt)
-            .settle(attempt.recipient, attempt.number, settlement);
+        let settle =
+            self.result_builder(attempt)
+                .build_result_command(attempt.recipient, attempt.number, settlement);
         Command::Settle(Settle { accept, ..settle })
     }
 
@@ -77,7 +77,7 @@ impl State {
         if !action.is_wanted(attempt.spool.recipient.options.notify) {
             return None;
         }
-        self.settler(attempt)
+        self.result_builder(attempt)
             .success_report(attempt.recipient, action)
             .await
     }
@@ -95,9 +95,9 @@ impl State {
             Err(AttemptError::Failed(failure)) => failure,
         };
 
-        let settler = self.settler(attempt);
-        let settle = settler
-            .settle_failure(attempt.recipient, attempt.number, &failure)
+        let builder = self.result_builder(attempt);
+        let settle = builder
+            .build_failure_command(attempt.recipient, attempt.number, &failure)
             .await;
         Ok(Box::new(Command::Settle(settle)))
     }
@@ -106,7 +106,7 @@ impl State {
     /// the disk.
     pub(super) async fn read_ahead(&self, command: &Command) -> Result<(), ActorError> {
         let node = &self.args.node;
-        let account = match settling_command(command) {
+        let account = match attempt_ending_command(command) {
             Command::Append(append) => append.account,
             Command::Deliver(deliver) => deliver.account,
             _ => return Ok(()),
@@ -119,8 +119,8 @@ impl State {
         node.read(move |store| store.read_ahead(&proposal)).await
     }
 
-    /// Commits the attempt's command and reports to the queue. If the store rejects the command, builds a more modest command and
-    /// tries again.
+    /// Commits the attempt's command and reports to the queue. If the store rejects the command, builds another command, for
+    /// example without the calendar change or the scripts' mail, and tries again.
     ///
     /// If the store is overloaded, the same command is kept and submitted again after a pause, because reading and parsing the
     /// message again would add to the load. A shutdown does not wait for that pause.
@@ -155,7 +155,7 @@ impl State {
 
             let is_for_list = matches!(attempt.spool.recipient.route, Route::List | Route::Members { .. });
             let has_category =
-                !attempt.restrictions.no_category && stores_category(settling_command(&command));
+                !attempt.restrictions.no_category && stores_category(attempt_ending_command(&command));
             let result = match (&*command, rejection) {
                 // A mailbox has a limit of keywords. If the category's keyword exceeds that limit, the message is delivered without
                 // a category.
@@ -200,7 +200,7 @@ impl State {
         Ok(())
     }
 
-    /// Decides how to settle the attempt after the store has refused to append the message to a mailbox.
+    /// Decides which result to record for the recipient after the store has refused to append the message to a mailbox.
     fn handle_rejected_append(&self, attempt: &DeliveryAttempt, rejection: Rejected) -> AttemptResult {
         match rejection {
             Rejected::OverQuota { .. } => {
@@ -211,7 +211,7 @@ impl State {
             Rejected::Broken(error) => Err(ActorError::because(error).into()),
             other => {
                 let why = Reason::new(ReasonKind::LocalError, other.to_string());
-                Ok(self.settle(attempt, Settlement::Held { why }, None))
+                Ok(self.build_settle_command(attempt, Settlement::Held { why }, None))
             }
         }
     }
@@ -225,7 +225,8 @@ impl State {
     ) -> AttemptResult {
         let restrictions = &mut attempt.restrictions;
         match rejection {
-            // Another delivery or a client has changed the mailboxes or the tracking records, so just run the scripts again.
+            // Another delivery or a client has changed the mailboxes or the records by which scripts detect duplicates, so just run
+            // the scripts again.
             Rejected::Exists(_) | Rejected::NoSuchMailbox => {}
             Rejected::DailyLimit { .. } | Rejected::TenantInactive(_) => {
                 restrictions.no_sending = Some(rejection.to_string())
@@ -252,7 +253,7 @@ impl State {
         let message = attempt.recipient.message;
         let recipient = attempt.recipient.number.get();
 
-        match settling_command(command) {
+        match attempt_ending_command(command) {
             Command::Append(Append { account, mailbox, .. }) => {
                 count_delivered(begun, now);
                 tracing::info!(
@@ -269,7 +270,7 @@ impl State {
                     stored = !deliver.filings.is_empty(), sent = deliver.sent.len(), "filtered",
                 );
             }
-            Command::Settle(settle) => log_settled(settle, begun, now),
+            Command::Settle(settle) => log_attempt_result(settle, begun, now),
             _ => {}
         }
     }

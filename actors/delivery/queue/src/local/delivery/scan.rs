@@ -15,10 +15,10 @@ use store::{
     },
 };
 
-use super::{AttemptResult, DeliveryAttempt, MAX_CRASHES_SCANNING, State};
+use super::{AttemptResult, DeliveryAttempt, MAX_CRASHES_WITH_PARSING, State};
 
 /// The results of parsing a message for one recipient.
-pub(super) struct Scanned {
+pub(super) struct ParsedForRecipient {
     pub(super) parsed: Parsed,
     pub(super) summary: Option<Bytes>,
     pub(super) thread: ThreadId,
@@ -29,7 +29,7 @@ pub(super) struct Scanned {
 }
 
 /// The results of parsing a message that are the same for all its recipients.
-pub(super) struct Content {
+pub(super) struct ParsedContent {
     outline: MessageOutline,
     thread_of_returned: Option<ThreadId>,
     may_be_complaint: bool,
@@ -46,19 +46,19 @@ impl State {
         prefix: &Bytes,
         private: usize,
         replaced: usize,
-    ) -> AttemptResult<Scanned> {
+    ) -> AttemptResult<ParsedForRecipient> {
         let node = &self.args.node;
         let message = attempt.recipient.message;
-        let unparsed = Scanned {
+        let unparsed = ParsedForRecipient {
             parsed: Parsed::Not,
             summary: None,
-            // An unparsed message has no known Message-ID, so it forms a thread of its own.
+            // A message that is delivered without parsing has no known Message-ID, so it forms a thread of its own.
             thread: ThreadId::new(message.id().tail()),
             may_have_calendar: false,
             may_be_complaint: false,
             may_be_report: false,
         };
-        let mut scanned = if attempt.deaths >= MAX_CRASHES_SCANNING {
+        let mut scanned = if attempt.deaths >= MAX_CRASHES_WITH_PARSING {
             tracing::error!(target: "angarium::queue", %message, "delivery crashed repeatedly; storing the message without its summary");
             unparsed
         } else {
@@ -96,7 +96,7 @@ impl State {
         attempt: &DeliveryAttempt,
         fields: Bytes,
         replaced: usize,
-    ) -> AttemptResult<Arc<Content>> {
+    ) -> AttemptResult<Arc<ParsedContent>> {
         let message = &attempt.spool.message;
         // A message whose header a script has edited is parsed separately, because the edit can change the MIME structure.
         let is_edited = replaced != 0 || fields != message.screening.fields;
@@ -104,7 +104,11 @@ impl State {
             return self.parse(attempt, fields, replaced).await;
         }
 
-        let shared = self.args.recent.shared(attempt.recipient.message).content;
+        let shared = self
+            .args
+            .recent
+            .shared_analysis(attempt.recipient.message)
+            .content;
         let content = shared.get_or_try_init(|| Box::pin(self.parse(attempt, fields, 0)));
         content.await.cloned()
     }
@@ -114,20 +118,24 @@ impl State {
         attempt: &DeliveryAttempt,
         fields: Bytes,
         replaced: usize,
-    ) -> AttemptResult<Arc<Content>> {
+    ) -> AttemptResult<Arc<ParsedContent>> {
         if let Some(text) = &attempt.text {
-            return Ok(Arc::new(Content::parse(&fields, replaced, [Ok(text.clone())])?));
+            return Ok(Arc::new(ParsedContent::parse(
+                &fields,
+                replaced,
+                [Ok(text.clone())],
+            )?));
         }
 
         let node = &self.args.node;
         let reader = node.store.blob_reader(self.args.tenant, &attempt.spool.blob);
         let chunks = (0..attempt.spool.blob.chunks).map(move |number| reader.chunk(number));
-        let parsed = node.read(move |_| Content::parse(&fields, replaced, chunks));
+        let parsed = node.read(move |_| ParsedContent::parse(&fields, replaced, chunks));
         Ok(Arc::new(parsed.await??))
     }
 }
 
-impl Content {
+impl ParsedContent {
     fn parse(
         fields: &[u8],
         mut replaced: usize,
@@ -143,7 +151,7 @@ impl Content {
             let chunk = chunk?;
             may_be_report |= number == 0 && ReceivedReport::is_possible(&chunk);
             may_be_complaint |= number == 0 && Complaint::is_possible(&chunk);
-            let kept = skip(&chunk, &mut replaced);
+            let kept = skip_bytes(&chunk, &mut replaced);
             scanner.feed(kept);
             if number == 0 {
                 beginning = chunk.slice_ref(kept);
@@ -160,8 +168,8 @@ impl Content {
     }
 }
 
-impl Scanned {
-    fn with(mut self, content: &Content, private_fields: &[u8]) -> Self {
+impl ParsedForRecipient {
+    fn with(mut self, content: &ParsedContent, private_fields: &[u8]) -> Self {
         let found = content.outline.summarize(private_fields);
         self.may_be_complaint = content.may_be_complaint;
         self.may_be_report = content.may_be_report;
@@ -184,7 +192,7 @@ impl Scanned {
 
 /// Skips up to `octets` bytes at the start of a chunk, subtracts the skipped bytes from `octets`, and returns the rest of the
 /// chunk.
-pub(super) fn skip<'c>(chunk: &'c [u8], octets: &mut usize) -> &'c [u8] {
+pub(super) fn skip_bytes<'c>(chunk: &'c [u8], octets: &mut usize) -> &'c [u8] {
     let (skipped, rest) = chunk.split_at(chunk.len().min(*octets));
     *octets -= skipped.len();
     rest

@@ -40,7 +40,7 @@ use store::{
 use telemetry::QUEUE_SCRIPTS_FAILED;
 
 use self::{acquaintance::ProvenSender, text::PartReader};
-use super::{Args, Findings, Restrictions};
+use super::{Args, RerunRestrictions, SpamFindings};
 use crate::{
     attempt::DueRecipient,
     forwarded::junk::{JUNK_NOT_FORWARDED, may_get_junk},
@@ -83,13 +83,14 @@ pub(super) struct ScriptJob {
     pub(super) config: Arc<Config>,
     pub(super) recipient: DueRecipient,
     pub(super) account: AccountId,
-    pub(super) findings: Findings,
-    pub(super) restrictions: Restrictions,
+    pub(super) findings: SpamFindings,
+    pub(super) restrictions: RerunRestrictions,
 }
 
 /// The actions that the Sieve scripts have chosen for a delivery, with the mailbox ids and other data needed to carry them out.
-pub(super) struct Decision {
-    /// The scripts' plan, from which the stored copies have been moved into `copies`.
+pub(super) struct ScriptResult {
+    /// The actions that the scripts have chosen, such as redirects and replies. The actions that store the message are in `copies`
+    /// instead.
     pub(super) plan: Plan,
     pub(super) copies: Vec<(MailboxId, StoredCopy)>,
     pub(super) new_mailboxes: Vec<NewMailbox>,
@@ -104,9 +105,11 @@ pub(super) struct Decision {
 }
 
 impl ScriptJob {
-    /// Runs the scripts, applies the server's own corrections to their plan, and resolves mailbox names to ids. Does blocking reads
-    /// of the store.
-    pub(super) fn decide(self, store: &Store) -> Result<Decision, Problem> {
+    /// Runs the Sieve scripts for one delivery, and returns where to store the message and which mail to send. Does blocking reads
+    /// of the store. The actions of the scripts are then adjusted: an alert or a returned redirect is always stored, duplicate
+    /// forwarding and duplicate rejections are dropped, and a DMARC or TLS report goes to the Reports folder. Each target mailbox
+    /// is looked up by name, and gets a new id if it does not exist yet.
+    pub(super) fn run_and_resolve_scripts(self, store: &Store) -> Result<ScriptResult, Problem> {
         let view = store.snapshot();
         let tenant = self.args.tenant;
         let spooled = spool::recipient(&view, tenant, self.recipient.message, self.recipient.number)?;
@@ -120,7 +123,7 @@ impl ScriptJob {
         let time = QueueTime::of(&self.args.node.clock);
         let now = time.steady();
 
-        // For mail to a masked address, the scripts see the mask as the account's only address.
+        // For mail to a masked address, the scripts see that private alias as the account's only address.
         let directory = self.args.directory.snapshot();
         let delivered_to = directory.delivered_to(&spooled.recipient);
         let mut masking = None;
@@ -131,7 +134,7 @@ impl ScriptJob {
 
         let account = ScriptEnvironment {
             // For mail to a masked address, no sender counts as a colleague or contact. A reply that only those people get would
-            // tell them who owns the mask.
+            // tell them who owns the masked address.
             proven_sender: ProvenSender::of(&self, store, &spooled).filter(|_| masking.is_none()),
             masking,
             answer_sender: directory.answer_sender(&view, self.account, self.account, &delivered_to)?,
@@ -147,8 +150,8 @@ impl ScriptJob {
         };
         let (mut plan, header_octets) = account.run(&spooled, &owner)?;
 
-        self.keep_in_any_case(&view, &mut plan)?;
-        self.drop_second_copy(&view, &mut plan)?;
+        self.ensure_inbox_copy(&view, &mut plan)?;
+        self.drop_duplicate_forwarding(&view, &mut plan)?;
         if self.findings.is_report
             && let [copy] = plan.stored.as_mut_slice()
             && copy.mailbox.is_inbox()
@@ -178,7 +181,7 @@ impl ScriptJob {
             expires: it.expires,
             is_new: it.is_new,
         });
-        Ok(Decision {
+        Ok(ScriptResult {
             tracked: tracked.chain(rejection).collect(),
             plan,
             copies,
@@ -217,7 +220,8 @@ struct ScriptEnvironment<'a> {
 }
 
 impl ScriptEnvironment<'_> {
-    /// Runs the global scripts and the account's scripts. Returns their plan, and the length of the message's header in bytes.
+    /// Runs the global scripts and the account's scripts. Returns the actions that they have chosen, and the length of the
+    /// message's header in bytes.
     fn run(mut self, spooled: &SpoolView, owner: &EmailAddress) -> Result<(Plan, usize), Problem> {
         let findings = &self.job.findings;
         let screening = &spooled.message.screening;
@@ -251,7 +255,8 @@ impl ScriptEnvironment<'_> {
             is_sender_genuine: screening.is_sender_proven || !screening.is_checked,
         };
 
-        // Each global script is a stage of its own, so that its `stop` or its failure does not skip the next script.
+        // Each server-wide script runs separately from the other scripts, so that its `stop` or its failure does not skip the next
+        // script.
         let own = scripts.as_deref().unwrap_or_default();
         let stages = Vec::from_iter(before.chunks(1).chain([own]).chain(after.chunks(1)));
         let mut plan = sieve::run_stages(&stages, &delivery, &mut self);
@@ -302,8 +307,8 @@ impl ScriptEnvironment<'_> {
         sources.into_iter().map(compile).collect()
     }
 
-    /// Compiles the server-wide scripts of one stage. Global scripts were validated when they were saved, and do not count towards
-    /// the size limit of the account's scripts.
+    /// Compiles the server-wide scripts that run before, or after, the account's own scripts, as `stage` says. Global scripts were
+    /// validated when they were saved, and do not count towards the size limit of the account's scripts.
     fn global_scripts(&self, stage: ScriptStage, is_wanted: bool) -> Vec<(String, Arc<Script>)> {
         let directory = self.job.args.directory.snapshot();
         let mut scripts = Vec::new();
@@ -322,7 +327,7 @@ impl ScriptEnvironment<'_> {
     }
 
     /// Whether an administrator has set up forwarding or automatic replies for this suspended account that allow mail to `to`.
-    fn is_allowed_in_absence(&self, to: &EmailAddress) -> bool {
+    fn may_send_while_suspended(&self, to: &EmailAddress) -> bool {
         let directory = self.job.args.directory.snapshot();
         let Some(absence) = directory
             .profile(self.job.account)
@@ -356,7 +361,7 @@ impl ScriptEnvironment<'_> {
 
     /// Unwraps the result of a store read for the Sieve engine, which cannot handle errors. An error is kept in `failure`, and the
     /// script gets a default value.
-    fn or_note_failure<T: Default>(&mut self, read: Result<T, impl Into<Problem>>) -> T {
+    fn value_or_record_error<T: Default>(&mut self, read: Result<T, impl Into<Problem>>) -> T {
         read.unwrap_or_else(|error| {
             self.failure = Some(error.into());
             T::default()
@@ -391,19 +396,19 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
     }
 
     fn has_mailbox(&mut self, name: &MailboxName) -> bool {
-        self.or_note_failure(mailbox::by_name(self.view, self.tenant, self.job.account, name))
+        self.value_or_record_error(mailbox::by_name(self.view, self.tenant, self.job.account, name))
             .is_some()
     }
 
     fn special_mailboxes(&mut self) -> Vec<(SpecialUse, MailboxName)> {
-        let all = self.or_note_failure(mailbox::mailboxes(self.view, self.tenant, self.job.account));
+        let all = self.value_or_record_error(mailbox::mailboxes(self.view, self.tenant, self.job.account));
         all.into_iter()
             .filter_map(|entry| Some((entry.mailbox.special_use?, entry.mailbox.name)))
             .collect()
     }
 
     fn remembers(&mut self, digest: &str) -> bool {
-        let record = self.or_note_failure(saved(
+        let record = self.value_or_record_error(saved(
             self.view,
             &TRACKED,
             self.tenant,
@@ -416,7 +421,7 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
         let mut message = Vec::new();
         for number in 0..self.text.blob().chunks {
             if message.len() < MAX_SEARCHED_BYTES {
-                message.extend_from_slice(&self.or_note_failure(self.text.chunk(number)));
+                message.extend_from_slice(&self.value_or_record_error(self.text.chunk(number)));
             }
         }
         message
@@ -446,7 +451,7 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
             return existing;
         }
 
-        // No reading of the name matches an existing mailbox, so choose the name under which the mailbox will be created.
+        // No existing mailbox matches the name, however it is decoded, so choose the name under which the mailbox will be created.
         let text = decoded.as_deref().unwrap_or(written.as_str());
         let new = if is_stored_form {
             MailboxName::new(text).ok()
@@ -458,17 +463,18 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
 
     fn parts(&mut self) -> Vec<MimePart> {
         let parts = self.parts.parts(&self.text);
-        self.or_note_failure(parts)
+        self.value_or_record_error(parts)
     }
 
     fn read(&mut self, range: Range<u64>) -> Vec<u8> {
         let bytes = self.parts.read(&self.text, &range);
-        self.or_note_failure(bytes)
+        self.value_or_record_error(bytes)
     }
 
     fn circumstances(&mut self) -> Circumstances {
         let job = self.job;
-        let arrival = self.or_note_failure(original_arrival(self.view, self.tenant, job.recipient.message));
+        let arrival =
+            self.value_or_record_error(original_arrival(self.view, self.tenant, job.recipient.message));
         arrival::circumstances(
             job.config.server.hostname.as_str(),
             arrival.as_ref(),
@@ -478,7 +484,7 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
 
     fn is_from_colleague(&mut self) -> bool {
         let found = self.proven_sender.as_ref().map(ProvenSender::is_colleague);
-        self.or_note_failure(found.unwrap_or(Ok(false)))
+        self.value_or_record_error(found.unwrap_or(Ok(false)))
     }
 
     fn is_from_contact(&mut self) -> bool {
@@ -486,7 +492,7 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
             return false;
         };
         let found = sender.is_contact(self.view, self.now);
-        self.or_note_failure(found)
+        self.value_or_record_error(found)
     }
 
     fn masking(&self) -> Option<&Masking> {
@@ -518,13 +524,13 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
         if let Some(reason) = &restrictions.no_sending {
             return Err(reason.clone());
         }
-        if self.or_note_failure(self.job.is_kept_forward(self.view)) {
+        if self.value_or_record_error(self.job.is_returned_redirect(self.view)) {
             return Err("the message has returned, because it could not be forwarded".to_owned());
         }
-        if args.directory.is_suspended(*account) && !self.is_allowed_in_absence(to) {
+        if args.directory.is_suspended(*account) && !self.may_send_while_suspended(to) {
             return Err("the account is suspended".to_owned());
         }
-        if self.or_note_failure(outgoing::is_suppressed(self.view, args.tenant, to, self.now)) {
+        if self.value_or_record_error(outgoing::is_suppressed(self.view, args.tenant, to, self.now)) {
             return Err("the address is on the suppression list".to_owned());
         }
 
@@ -544,7 +550,8 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
     }
 }
 
-/// Like [`outgoing::route`], but returns an error text if the address has no route.
+/// Returns the route for mail to `to`, and the number of recipients on other servers that the route causes. Unlike
+/// [`outgoing::route`], returns an error text if the address has no route.
 pub(super) fn route(directory: &Directory, to: &EmailAddress) -> Result<(Route, u32), String> {
     outgoing::route(directory, to).ok_or_else(|| "the address receives no mail".to_owned())
 }

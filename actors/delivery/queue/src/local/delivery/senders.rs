@@ -5,7 +5,7 @@ use directory::DirectorySnapshot;
 use message::{AccountId, ReversePath, list::PostHeader};
 use store::record::policy::SenderVerdict;
 
-use super::{AttemptResult, DeliveryAttempt, Findings, State};
+use super::{AttemptResult, DeliveryAttempt, SpamFindings, State};
 
 impl State {
     pub(super) async fn apply_sender_rules(
@@ -13,7 +13,7 @@ impl State {
         attempt: &DeliveryAttempt,
         directory: &DirectorySnapshot,
         account: AccountId,
-        findings: &mut Findings,
+        findings: &mut SpamFindings,
     ) -> AttemptResult<()> {
         let message = &attempt.spool.message;
         let screening = &message.screening;

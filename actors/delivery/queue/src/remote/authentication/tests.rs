@@ -17,7 +17,7 @@ fn a_server_speaks_only_for_its_own_site() {
         ("mx.notgoogle.com", "notgoogle.com"),
         ("google.com.a.b.example.net", "example.net"),
     ] {
-        assert_eq!(site(host), expected);
+        assert_eq!(site_name(host), expected);
     }
 }
 
@@ -56,12 +56,12 @@ async fn an_address_is_avoided_for_an_hour_and_shown_for_three_days() {
     let first = AuthenticationRefusals::default();
     assert!(
         first
-            .note_refusal(&fixture.node, GMAIL, cause, address, "550", NOW)
+            .record_refusal(&fixture.node, GMAIL, cause, address, "550", NOW)
             .await
     );
     assert!(
         !first
-            .note_refusal(&fixture.node, GMAIL, cause, address, "550", NOW)
+            .record_refusal(&fixture.node, GMAIL, cause, address, "550", NOW)
             .await
     );
 

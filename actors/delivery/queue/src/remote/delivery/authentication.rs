@@ -1,5 +1,5 @@
 //! Records the refusals for SPF, DKIM, DMARC or reverse DNS that [only the operator can fix](crate::remote::authentication), and
-//! ends them when the site accepts such mail again.
+//! ends them when the receiving site accepts such mail again.
 
 use std::net::IpAddr;
 
@@ -14,7 +14,7 @@ use crate::{
         pool::{Lease, version_of},
         target::{Target, Unreachable},
     },
-    replies::{RefusalCause, judge},
+    replies::{RefusalCause, classify_refusal},
 };
 
 /// The domains by which receivers authenticate our message: the return path's domain for SPF, and the author's domain for DKIM and
@@ -58,7 +58,7 @@ impl SenderDomains {
 impl Delivery {
     /// Updates the recorded authentication refusals from the replies for a message. Returns `true` if the message should be resent
     /// at once over the other IP version, because no recipient has got it and this connection's IP version is avoided from now on.
-    pub(super) async fn note_authentication(
+    pub(super) async fn update_authentication_refusals(
         &self,
         mail: &DueMail,
         lease: &mut Lease,
@@ -70,18 +70,18 @@ impl Delivery {
             }
             return false;
         }
-        Box::pin(self.note_refusal(mail, lease, results)).await
+        Box::pin(self.record_refusal(mail, lease, results)).await
     }
 
     /// After no server could be reached, records if one of the servers refused the session because of our reverse DNS.
-    pub(super) async fn note_refused_session(&self, target: &Target, unreachable: &Unreachable) {
+    pub(super) async fn record_refused_session(&self, target: &Target, unreachable: &Unreachable) {
         if let Some(refusal) = &unreachable.reverse_name {
-            self.note_reverse_name(target, &refusal.host, refusal.address, &refusal.reply)
+            self.record_reverse_dns_refusal(target, &refusal.host, refusal.address, &refusal.reply)
                 .await;
         }
     }
 
-    async fn note_refusal(&self, mail: &DueMail, lease: &mut Lease, results: &[RecipientResult]) -> bool {
+    async fn record_refusal(&self, mail: &DueMail, lease: &mut Lease, results: &[RecipientResult]) -> bool {
         let found = results
             .iter()
             .find_map(|result| cause_and_reply(&lease.connection, result));
@@ -92,11 +92,11 @@ impl Delivery {
 
         if cause == RefusalCause::ReverseName {
             let is_new = self
-                .note_reverse_name(&lease.target, host, lease.connection.address, &reply)
+                .record_reverse_dns_refusal(&lease.target, host, lease.connection.address, &reply)
                 .await;
             // Retire the connection. The pool finds idle connections by server name, so further mail would otherwise reuse the
             // refused IP address.
-            lease.use_up();
+            lease.prevent_reuse();
 
             let may_have_arrived = results
                 .iter()
@@ -108,23 +108,30 @@ impl Delivery {
             let now = self.node.clock.timestamp();
             self.pool
                 .authentication()
-                .note_refusal(&self.node, host, cause, domains.blamed_for(cause), &reply, now)
+                .record_refusal(&self.node, host, cause, domains.blamed_for(cause), &reply, now)
                 .await;
         }
         false
     }
 
     /// Records a refusal of our reverse DNS, and returns whether the refusal is new. `peer` is the IP address of the server `host`.
-    async fn note_reverse_name(&self, target: &Target, host: &str, peer: IpAddr, reply: &str) -> bool {
+    async fn record_reverse_dns_refusal(
+        &self,
+        target: &Target,
+        host: &str,
+        peer: IpAddr,
+        reply: &str,
+    ) -> bool {
         let own = self.pool.own_address_text(&target.source, version_of(peer), peer);
         let now = self.node.clock.timestamp();
         self.pool
             .authentication()
-            .note_refusal(&self.node, host, RefusalCause::ReverseName, &own, reply, now)
+            .record_refusal(&self.node, host, RefusalCause::ReverseName, &own, reply, now)
             .await
     }
 
-    /// After a site has accepted a message, ends that site's recorded refusals of the message's domains and source address.
+    /// After a receiving site has accepted a message, ends that site's recorded refusals of the message's domains and source
+    /// address.
     async fn end_refusals(&self, mail: &DueMail, lease: &Lease) {
         let refusals = self.pool.authentication();
         let domains = SenderDomains::of(mail);
@@ -149,7 +156,7 @@ impl Delivery {
 fn cause_and_reply(connection: &Connection, result: &RecipientResult) -> Option<(RefusalCause, String)> {
     match result {
         Err(DeliveryFailure::Refused(phase, reply)) => {
-            Some((judge(*phase, reply, false).cause?, reply.to_string()))
+            Some((classify_refusal(*phase, reply, false).cause?, reply.to_string()))
         }
         // The server ended the session with its refusal, so the reply is in the connection's failure.
         Err(DeliveryFailure::Unsent) => {

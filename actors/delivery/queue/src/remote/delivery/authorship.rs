@@ -33,7 +33,7 @@ use super::{Delivery, DueMail, new_author::with_new_author};
 use crate::{
     forwarded::{Forwarder, ForwarderKind},
     provenance::causing_arrival,
-    remote::{message_text::NewBeginning, target::Target},
+    remote::{message_text::ReplacedFirstChunks, target::Target},
     text_resolver::TextResolver,
 };
 
@@ -44,7 +44,7 @@ const DNS_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct NewAuthor {
     /// The domain of the new From address, whose DKIM keys sign the message.
     pub(super) domain: DomainName,
-    pub(super) beginning: Arc<NewBeginning>,
+    pub(super) beginning: Arc<ReplacedFirstChunks>,
 }
 
 /// How well the author of a message was verified when the message arrived at this server.
@@ -63,20 +63,20 @@ enum AuthorProof {
 }
 
 /// The first chunks of a stored message, up to and including the chunk in which the header ends.
-struct StoredBeginning {
+struct StoredHeaderChunks {
     text: Vec<u8>,
     header_length: usize,
     chunks: u32,
 }
 
-impl StoredBeginning {
+impl StoredHeaderChunks {
     fn header(&self) -> &[u8] {
         self.text.get(..self.header_length).unwrap_or(&self.text)
     }
 
-    fn with_header(&self, mut header: Vec<u8>) -> NewBeginning {
+    fn with_header(&self, mut header: Vec<u8>) -> ReplacedFirstChunks {
         header.extend_from_slice(self.text.get(self.header_length..).unwrap_or_default());
-        NewBeginning {
+        ReplacedFirstChunks {
             text: header.into(),
             replaced_chunks: self.chunks,
         }
@@ -110,7 +110,7 @@ impl Delivery {
             return Ok(None);
         }
 
-        let stored = self.read_beginning(mail).await?;
+        let stored = self.read_header_chunks(mail).await?;
         let header = stored.header();
         let is_author_ours = PostHeader(header).author().is_some_and(|author| {
             author
@@ -129,8 +129,9 @@ impl Delivery {
             return Ok(None);
         }
 
-        // A smart host such as Amazon SES accepts authors in our own domains, unless a mailing list would add its DKIM signature to
-        // an existing signature.
+        // With `rewrite_from`, the smart host (such as Amazon SES) demands a new From for a foreign author. An author in our own
+        // domains needs a new From only if the stored header has a DKIM signature already, to which a mailing list would add a
+        // second signature.
         let is_demanded =
             target.rewrites_from && (!is_author_ours || PostHeader(header).has("dkim-signature", ""));
         if !is_demanded && !self.would_fail_dmarc(mail, header, &directory).await? {
@@ -165,7 +166,7 @@ impl Delivery {
     }
 
     /// Finds out how well the message's author was verified. Redirects and list copies do not keep all check results, so this reads
-    /// the trail of the message that first arrived.
+    /// the trail (delivery history) of the message that first arrived.
     async fn read_author_proof(&self, mail: &DueMail) -> Result<AuthorProof, Problem> {
         let screening = &mail.message.screening;
         if screening.is_author_proven {
@@ -186,7 +187,7 @@ impl Delivery {
         })
     }
 
-    async fn read_beginning(&self, mail: &DueMail) -> Result<StoredBeginning, Problem> {
+    async fn read_header_chunks(&self, mail: &DueMail) -> Result<StoredHeaderChunks, Problem> {
         let tenant = self.tenant;
         let blob = mail.blob.clone();
         let read = move |store: &Store| {
@@ -198,7 +199,7 @@ impl Delivery {
                 header_length = append_header(&mut text, &reader.chunk(chunks)?);
                 chunks += 1;
             }
-            Ok::<_, BlobError>(StoredBeginning {
+            Ok::<_, BlobError>(StoredHeaderChunks {
                 header_length: header_length.unwrap_or(text.len()),
                 text,
                 chunks,
@@ -255,8 +256,9 @@ fn expected_spf(return_path: &ReversePath, directory: &DirectorySnapshot) -> Spf
     Spf::default()
 }
 
-/// The header fields of a checked message, in an order that puts our Authentication-Results first. In a redirect and in a list's
-/// copy, our field is part of the stored header. An edited message has no such field.
+/// Joins the fields that the sender checks have added with the stored header, so that our Authentication-Results field comes first.
+/// In a redirect and in a list's copy, that field is already part of the stored header. A message that a script has edited has no
+/// such field.
 fn fields_with_results(mail: &DueMail, header: &[u8]) -> Vec<u8> {
     [&*mail.message.screening.fields, header].concat()
 }

@@ -12,7 +12,7 @@ use store::{
 };
 use tokio::time::timeout;
 
-use super::{Delivery, DueMail, Outcome, Progress, outcomes::outcomes, pause::origin};
+use super::{Delivery, DeliveryProgress, DueMail, Outcome, outcomes::outcomes, pause::origin};
 use crate::{
     remote::{
         connection::Connection,
@@ -112,24 +112,24 @@ pub(super) fn find_block_reply(
 
 impl Delivery {
     /// Records that a server blocks our IP address. Returns whether the message can now take the fallback route.
-    pub(super) async fn note_block(
+    pub(super) async fn record_ip_block(
         &self,
         mail: &DueMail,
         target: &Target,
         host: &str,
         reply: &str,
-        progress: &mut Progress,
+        progress: &mut DeliveryProgress,
     ) -> bool {
         let blocks = self.pool.blocks();
         if mail.is_caused_by_stranger {
             blocks
-                .note_refusal_of_strangers_mail(&self.node, target, host, reply)
+                .record_refusal_of_strangers_mail(&self.node, target, host, reply)
                 .await;
             return false;
         }
 
         blocks
-            .note_refusal(&self.node, &self.config, target, host, reply)
+            .record_refusal(&self.node, &self.config, target, host, reply)
             .await;
         if !matches!(target.server, mx::ServerChoice::Domain(_)) {
             return false;
@@ -148,7 +148,7 @@ impl Delivery {
         first: Lease,
         first_results: &[RecipientResult],
         all: &mut [Outcome],
-        progress: &mut Progress,
+        progress: &mut DeliveryProgress,
     ) {
         let target = first.target.clone();
         let avoided = first.connection.address;
@@ -175,7 +175,7 @@ impl Delivery {
                 .filter(|(_, result)| is_deferred(result))
                 .map(|(position, _)| position),
         );
-        let deferred = mail.only_for(&positions);
+        let deferred = mail.copy_with_recipients(&positions);
         let results = self.send(&deferred, None, &mut lease, &mut progress.permit).await;
         // The second server counts as failed only if it defers. A server that refuses this message permanently may well accept the
         // next message.

@@ -34,7 +34,7 @@ use crate::{
     attempt::Failure,
     forwarded::{Forwarder, forwarder},
     provenance::{original_address, read_arrival},
-    remote::{message_text::NewBeginning, routing},
+    remote::{message_text::ReplacedFirstChunks, routing},
     schedule::must_wait,
     secret_links::has_secret_link,
     time::QueueTime,
@@ -67,20 +67,21 @@ pub(super) struct DueMail {
     /// A cache for the first chunk of the message's text.
     pub(super) text: OnceLock<Bytes>,
     /// Set once the message has been converted to 7 bit for a server without 8BITMIME or SMTPUTF8.
-    pub(super) seven_bit: OnceLock<Rewritten>,
+    pub(super) seven_bit: OnceLock<SignedConversion>,
     /// Set once the message has been rewritten because it has lines that are too long for SMTP.
-    pub(super) short_lines: OnceLock<Rewritten>,
+    pub(super) short_lines: OnceLock<SignedConversion>,
     /// The header fields that are sent before the stored text. They are rebuilt with each envelope, because they depend on the
     /// server.
     pub(super) fields: Mutex<Bytes>,
-    /// The header with a replaced From, if the message needs that. It is rebuilt together with `fields`.
-    pub(super) beginning: Mutex<Option<Arc<NewBeginning>>>,
+    /// The new beginning of a forwarded message whose From field is replaced by the forwarding address. It is rebuilt together with
+    /// `fields`.
+    pub(super) beginning: Mutex<Option<Arc<ReplacedFirstChunks>>>,
     pub(super) recipients: Vec<(RecipientNumber, SpoolRecipient)>,
     pub(super) has_more: bool,
 }
 
 /// Describes how a message's text is converted while it is sent, with the signatures for the converted text.
-pub(super) struct Rewritten {
+pub(super) struct SignedConversion {
     /// The MIME conversion to apply, or `None` if long lines are merely broken.
     pub(super) conversion: Option<ConversionTarget>,
     /// Our DKIM signatures of the converted text.
@@ -135,7 +136,7 @@ impl Delivery {
 }
 
 impl DueMail {
-    pub(super) fn rewritten(&self) -> Option<&Rewritten> {
+    pub(super) fn rewritten(&self) -> Option<&SignedConversion> {
         self.seven_bit.get().or(self.short_lines.get())
     }
 
@@ -150,7 +151,7 @@ impl DueMail {
     }
 
     /// Copies the message with only the recipients at these indices of `recipients`.
-    pub(super) fn only_for(&self, positions: &[usize]) -> Self {
+    pub(super) fn copy_with_recipients(&self, positions: &[usize]) -> Self {
         Self {
             message: self.message.clone(),
             return_path: self.return_path.clone(),
@@ -171,7 +172,7 @@ impl DueMail {
     }
 
     /// Gives every recipient of the message the same outcome.
-    pub(super) fn for_all(&self, result: Result<Settlement, Failure>) -> Vec<Outcome> {
+    pub(super) fn same_outcome_for_all(&self, result: Result<Settlement, Failure>) -> Vec<Outcome> {
         vec![Some(result); self.recipients.len()]
     }
 
@@ -289,8 +290,8 @@ fn is_caused_by_stranger(view: &View, tenant: TenantId, mail: &DueMail) -> bool 
         Priority::Low => true,
         // With normal priority, the null return path marks bounces and automatic replies.
         Priority::Normal => mail.return_path == ReversePath::Null,
-        // With high priority, only a notice about another message counts. An alert does not, because it must not wait behind
-        // forwarded mail.
+        // Of this server's high-priority mail, only a notice about another message counts as caused by a stranger. An alert does
+        // not, because it must not wait behind forwarded mail.
         Priority::High => {
             matches!(read_arrival(view, tenant, mail.id), Ok(Some(arrival)) if arrival.made_from().is_some())
         }

@@ -9,7 +9,7 @@ use super::{DueMail, Outcome};
 use crate::{
     attempt::{Cause, Failure, truncate_for_record},
     remote::connection::Connection,
-    replies::{judge, status_for_envelope},
+    replies::{classify_refusal, status_for_envelope},
 };
 
 /// Turns the server's replies into an outcome for each recipient. If the server has accepted the message for some recipients and
@@ -22,7 +22,7 @@ pub(super) fn outcomes(mail: &DueMail, connection: &Connection, results: &[Recip
     for (result, (_, recipient)) in results.iter().zip(&mail.recipients) {
         if is_taken
             && let Err(DeliveryFailure::Refused(phase, reply)) = result
-            && judge(*phase, reply, is_for_one).wants_further_transaction
+            && classify_refusal(*phase, reply, is_for_one).wants_further_transaction
         {
             outcomes.push(None);
             continue;
@@ -71,8 +71,8 @@ fn outcome(
                     status_for_envelope(failure.status, reply, &sender.to_string(), &recipient.to_string());
             }
 
-            // A refusal by the fallback route is made temporary, because the message can still go directly when the block ends. The
-            // same applies to a missing extension after a deferred EHLO.
+            // A refusal by the fallback route is made temporary, because the message can still go directly when the block ends. A
+            // failure for a missing SMTP extension is made temporary too, if the server has refused EHLO only temporarily.
             let has_other_way = target.is_fallback && !is_for_good(failure.status);
             if has_other_way || (failure.kind == ReasonKind::Unsupported && connection.has_deferred_ehlo()) {
                 failure.status.class = 4;
@@ -86,7 +86,7 @@ fn outcome(
 fn classify_failure(connection: &Connection, error: DeliveryFailure, is_for_one: bool) -> Failure {
     let status = match &error {
         DeliveryFailure::Refused(phase, reply) => {
-            let status = judge(*phase, reply, is_for_one).status;
+            let status = classify_refusal(*phase, reply, is_for_one).status;
             let cause = Cause::Reply {
                 host: connection.server.clone(),
                 reply: reply.to_string(),

@@ -14,28 +14,29 @@ use store::{
 };
 use telemetry::QUEUE_PAUSED;
 
-use super::{Delivery, DueMail, Outcome, Progress};
+use super::{Delivery, DeliveryProgress, DueMail, Outcome};
 use crate::{
     attempt::{Failure, truncate_for_record},
     bounce::needs_delay_notice,
     remote::{
         shaping::retry_time_after_pause,
         target::{NO_ANSWER, Unreachable},
-        traffic::{AwaitedLimit, Origin, is_whole_site},
+        traffic::{AwaitedLimit, MailOrigin, is_whole_site},
     },
     schedule::{LONGEST_RETRY, retry_wait},
     time::QueueTime,
 };
 
-/// Collects the facts about a message that decide which of a site's pauses apply to it.
-pub(super) fn origin<'m>(mail: &'m DueMail, progress: &Progress) -> Origin<'m> {
+/// Collects the facts about a message that decide which of a receiving site's pauses apply to it.
+pub(super) fn origin<'m>(mail: &'m DueMail, progress: &DeliveryProgress) -> MailOrigin<'m> {
     let domain = match &mail.return_path {
         ReversePath::Address(address) => address.domain().name(),
         ReversePath::Null => None,
     };
 
-    // Find the time of the last `queue retry`. That command leaves a mark on a paused domain, and on each deferred recipient.
-    let domain_retried_at = progress.retry_mark().map(|mark| mark.since);
+    // Find the time of the last `queue retry`. That command records its time in the pause record of a paused domain, and as the
+    // last attempt of each deferred recipient.
+    let domain_retried_at = progress.manual_retry_marker().map(|mark| mark.since);
     let recipient_retried_at = mail
         .recipients
         .iter()
@@ -44,20 +45,21 @@ pub(super) fn origin<'m>(mail: &'m DueMail, progress: &Progress) -> Origin<'m> {
         .map(|last| last.at)
         .max();
 
-    Origin {
+    MailOrigin {
         is_forwarded: mail.is_caused_by_stranger,
         domain,
         retried_at: domain_retried_at.max(recipient_retried_at),
     }
 }
 
-impl Progress {
-    /// The mark that `queue retry` leaves in place of the domain's pause: a pause that has ended and counts no failures.
-    fn retry_mark(&self) -> Option<&Pause> {
+impl DeliveryProgress {
+    /// Returns the domain's pause record if that record only marks an administrator's `queue retry`. The command replaces a real
+    /// pause by an expired pause with zero failures.
+    fn manual_retry_marker(&self) -> Option<&Pause> {
         self.pause.as_ref().filter(|pause| pause.failures == 0)
     }
 
-    /// Notes that mail now waits for a site's limit, so that the queue is woken if the limit ends early.
+    /// Records that mail now waits for the end of a receiving site's pause, so that the queue is woken if the pause ends early.
     pub(super) fn wait_for(&mut self, limit: AwaitedLimit) {
         self.awaited.insert(limit.name.clone(), limit);
     }
@@ -65,13 +67,13 @@ impl Progress {
 
 impl Delivery {
     /// Whether a failure to reach a server with this message may pause the domain.
-    pub(super) fn may_pause(&self, mail: &DueMail, progress: &Progress) -> bool {
+    pub(super) fn may_pause(&self, mail: &DueMail, progress: &DeliveryProgress) -> bool {
         !mail.is_caused_by_stranger && !self.has_several_routes(progress)
     }
 
     /// Whether the route to the domain depends on the sender. Such a domain is never paused: its oldest message would be retried
     /// again and again, while mail with a working route expired behind it.
-    fn has_several_routes(&self, progress: &Progress) -> bool {
+    fn has_several_routes(&self, progress: &DeliveryProgress) -> bool {
         let config = &self.config;
         let by_sender = config.routes_by_sender() && !config.routes.contains_key(self.domain.as_str());
         by_sender || (progress.was_blocked && config.outbound.fallback.is_some())
@@ -83,13 +85,14 @@ impl Delivery {
         &self,
         mail: &DueMail,
         unreachable: Unreachable,
-        progress: &mut Progress,
+        progress: &mut DeliveryProgress,
     ) -> Vec<Outcome> {
         let awaited = unreachable.awaited.as_deref();
         let pauses_domain = match (unreachable.until, awaited) {
             _ if unreachable.status.class == 5 => false,
             (_, Some(awaited)) if !is_whole_site(&awaited.name) => false,
-            // No connection was tried: the limit existed before this message, and applies to all mail.
+            // No connection was tried: a limit that applies to all mail (a receiving site's pause, or the daily warm-up limit) was
+            // in force before this message.
             (Some(_), _) => !self.has_several_routes(progress),
             (None, _) => self.may_pause(mail, progress),
         };
@@ -99,7 +102,7 @@ impl Delivery {
             if let Some(awaited) = awaited {
                 progress.wait_for(awaited.clone());
             }
-            return self.settle_late(mail, &unreachable.why);
+            return self.outcomes_during_pause(mail, &unreachable.why);
         }
 
         if let (Some(_), Some(awaited)) = (unreachable.until, awaited) {
@@ -109,12 +112,13 @@ impl Delivery {
             ));
             progress.wait_for(awaited.clone());
         }
-        // Delete the mark of `queue retry`. No new pause replaces that mark, and it would make the domain appear paused.
-        if progress.retry_mark().is_some() {
+        // Delete the expired pause record that `queue retry` has left as a marker. No new pause replaces that record, and it would
+        // make the domain appear paused.
+        if progress.manual_retry_marker().is_some() {
             progress.pause = None;
             self.propose_pause(None).await;
         }
-        mail.for_all(Err(Failure::explained(
+        mail.same_outcome_for_all(Err(Failure::explained(
             unreachable.why.kind,
             unreachable.status,
             unreachable.why.text,
@@ -122,7 +126,12 @@ impl Delivery {
     }
 
     /// Pauses the domain, until the time `until` if that is given, and otherwise for the next interval of `queue.retry`.
-    pub(super) async fn pause(&self, why: &Reason, until: Option<Timestamp>, progress: &mut Progress) {
+    pub(super) async fn pause(
+        &self,
+        why: &Reason,
+        until: Option<Timestamp>,
+        progress: &mut DeliveryProgress,
+    ) {
         progress.summary.is_paused = true;
         let time = QueueTime::of(&self.node.clock);
         let now = time.system();
@@ -132,8 +141,8 @@ impl Delivery {
             Some(until) => until.min(now + LONGEST_RETRY),
             None => now + retry_wait(&self.config, failures),
         };
-        // A pause that begins in the future is ignored. So a pause that starts now, under a clock that is ahead, ends as soon as
-        // the clock is corrected.
+        // Keep the start time of the previous pause, unless the clock is ahead. In that case use the wrong current time on purpose:
+        // a pause that begins in the future is ignored, so this pause ends as soon as the clock is corrected.
         let since = match last {
             Some(last) if !time.is_ahead() => last.since.min(now),
             _ => now,
@@ -169,9 +178,9 @@ impl Delivery {
         })
     }
 
-    /// The outcomes for a message while its domain is paused. Only recipients whose senders must get a delay notice or a bounce are
-    /// settled.
-    pub(super) fn settle_late(&self, mail: &DueMail, why: &Reason) -> Vec<Outcome> {
+    /// The outcomes for a message while its domain is paused. Only recipients whose senders must get a delay notice or a bounce get
+    /// a result; the others stay unchanged.
+    pub(super) fn outcomes_during_pause(&self, mail: &DueMail, why: &Reason) -> Vec<Outcome> {
         let message = &mail.message;
         let outbound = &self.config.outbound;
         let time = QueueTime::of(&self.node.clock);

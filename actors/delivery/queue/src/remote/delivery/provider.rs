@@ -35,7 +35,8 @@ impl Delivery {
             Ok(connection) => connection,
             Err(failure) => {
                 return AttemptEnd::Proposed(
-                    self.record(mail, mail.for_all(Err(failure)), false, None).await,
+                    self.record(mail, mail.same_outcome_for_all(Err(failure)), false, None)
+                        .await,
                 );
             }
         };
@@ -86,8 +87,8 @@ impl Delivery {
         connected.map_err(|error| Failure::explained(error.why.kind, error.status, error.why.text))
     }
 
-    /// Finds the connected account by the user who submitted the message. The queue's name is not safe for this, because anybody
-    /// can write to an address that has the queue's name as its domain.
+    /// Finds the connected (external) account by the user who submitted the message. The queue's name is not safe for this, because
+    /// anybody can write to an address that has the queue's name as its domain.
     async fn connected_account(&self, mail: &DueMail) -> Result<ConnectedAccount, Failure> {
         let account = mail.message.login.ok_or_else(not_connected)?;
         let ReversePath::Address(sender) = mail.message.reverse_path.clone() else {

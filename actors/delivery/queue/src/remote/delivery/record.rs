@@ -15,13 +15,13 @@ use tokio::time::sleep;
 
 use super::{Delivery, DeliverySummary, DueMail, Outcome};
 use crate::{
-    attempt::{DueRecipient, log_settled},
-    bounce::Settler,
+    attempt::{DueRecipient, log_attempt_result},
+    bounce::ResultCommandBuilder,
     forwarded::junk::hold_junk,
 };
 
-/// A `Settle` command that was submitted to the store, with the future of the store's answer.
-pub(super) type Proposed = (Arc<Settle>, Pin<Box<dyn Future<Output = Answer> + Send>>);
+/// The command that records one recipient's result, already submitted to the store, with the future of the store's answer.
+pub(super) type SubmittedResult = (Arc<Settle>, Pin<Box<dyn Future<Output = Answer> + Send>>);
 
 impl Delivery {
     /// Returns the outcomes that quarantine forwarded junk instead of sending it, or `None` if no recipient would get such junk.
@@ -47,15 +47,15 @@ impl Delivery {
     /// Submits the outcome for each recipient to the store, without waiting for the commit. After a power cut before the commit,
     /// the message is sent again. If the next server `lacks_dsn`, this server sends the success reports itself. RFC 3461 §5.2.2
     ///
-    /// `held_until` overrides the retry schedule for a message that a site's pause has kept from being tried.
+    /// `held_until` overrides the retry schedule for a message that a receiving site's pause has kept from being tried.
     pub(super) async fn record(
         &self,
         mail: &DueMail,
         outcomes: Vec<Outcome>,
         lacks_dsn: bool,
         held_until: Option<message::Timestamp>,
-    ) -> Vec<Proposed> {
-        let settler = Settler {
+    ) -> Vec<SubmittedResult> {
+        let builder = ResultCommandBuilder {
             node: &self.node,
             directory: &self.directory,
             config: &self.config,
@@ -63,7 +63,7 @@ impl Delivery {
             actor: &self.actor,
         };
 
-        let mut proposed: Vec<Proposed> = Vec::with_capacity(outcomes.len());
+        let mut proposed: Vec<SubmittedResult> = Vec::with_capacity(outcomes.len());
         for ((number, recipient), outcome) in mail.recipients.iter().zip(outcomes) {
             let attempt = recipient.attempts.saturating_add(1);
             let due = DueRecipient {
@@ -71,8 +71,8 @@ impl Delivery {
                 number: *number,
             };
             let mut settle = match outcome {
-                Some(Ok(settlement)) => settler.settle(due, attempt, settlement),
-                Some(Err(failure)) => settler.settle_failure(due, attempt, &failure).await,
+                Some(Ok(settlement)) => builder.build_result_command(due, attempt, settlement),
+                Some(Err(failure)) => builder.build_failure_command(due, attempt, &failure).await,
                 None => continue,
             };
 
@@ -82,7 +82,7 @@ impl Delivery {
             }
             let is_delivered = matches!(settle.settlement, Settlement::Delivered { .. });
             if is_delivered && lacks_dsn && DeliveryAction::Relayed.is_wanted(recipient.options.notify) {
-                settle.accept = settler.success_report(due, DeliveryAction::Relayed).await;
+                settle.accept = builder.success_report(due, DeliveryAction::Relayed).await;
             }
 
             let settle = Arc::new(settle);
@@ -121,20 +121,21 @@ impl Delivery {
 
     /// Waits until the store has committed the results for a message, and notes in `summary` whether the message needs another
     /// delivery.
-    pub(super) async fn confirm_all(
+    pub(super) async fn wait_for_all_commits(
         &self,
         mail: &DueMail,
-        proposed: Vec<Proposed>,
+        proposed: Vec<SubmittedResult>,
         summary: &mut DeliverySummary,
     ) {
-        // Recipients without a result after a successful transaction are those whom the server wants in a further transaction.
+        // If the server has accepted the message but some recipients have no result, the server wants those recipients in another
+        // SMTP transaction (too many recipients).
         let has_rest = proposed.len() < mail.recipients.len()
             && proposed
                 .iter()
                 .any(|(settle, _)| matches!(settle.settlement, Settlement::Delivered { .. }));
         let mut is_settled = has_rest || proposed.len() == mail.recipients.len();
         for (settle, answer) in proposed {
-            is_settled &= self.confirm(mail, settle, answer.await).await;
+            is_settled &= self.wait_for_commit(mail, settle, answer.await).await;
         }
 
         if is_settled && (mail.has_more || has_rest) {
@@ -143,8 +144,9 @@ impl Delivery {
         summary.is_unsettled |= !is_settled;
     }
 
-    /// Waits until a `Settle` command is committed, resubmitting it where that is safe. Returns whether the command was applied.
-    async fn confirm(&self, mail: &DueMail, mut settle: Arc<Settle>, mut answer: Answer) -> bool {
+    /// Waits until the store has committed one recipient's result, resubmitting the command where that is safe. Returns whether the
+    /// command was applied.
+    async fn wait_for_commit(&self, mail: &DueMail, mut settle: Arc<Settle>, mut answer: Answer) -> bool {
         let is_delivered = matches!(settle.settlement, Settlement::Delivered { .. });
         let error = loop {
             match answer {
@@ -155,7 +157,7 @@ impl Delivery {
                 }
                 Ok(_) => {
                     let begun = mail.message.first_due();
-                    log_settled(&settle, begun, self.node.clock.timestamp());
+                    log_attempt_result(&settle, begun, self.node.clock.timestamp());
                     return true;
                 }
 
@@ -183,8 +185,8 @@ impl Delivery {
         let message = mail.id;
         let recipient = settle.recipient.get();
         match error {
-            // This is harmless: nothing was delivered, and the trail shows the change. The message was held, released or deleted,
-            // or its webhook was deleted.
+            // This is harmless: nothing was delivered, and the trail (delivery history) shows the change. The message was held,
+            // released or deleted, or its webhook was deleted.
             ProposeError::Rejected(Rejected::Stale(_)) if !is_delivered => {
                 tracing::info!(target: "angarium::queue", %message, recipient, "the queue entry was changed or deleted during a failed attempt");
             }

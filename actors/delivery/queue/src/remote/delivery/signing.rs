@@ -22,12 +22,12 @@ use operation_schema::Problem;
 use smtp::client::DeliveryFailure;
 use store::{blob::BlobError, store::Store};
 
-use super::{Delivery, DueMail, mail::Rewritten};
+use super::{Delivery, DueMail, mail::SignedConversion};
 use crate::{
     forwarded::Forwarder,
-    generated::postmaster,
+    generated::find_signing_postmaster,
     provenance::original_address,
-    remote::{message_text::NewBeginning, target::Target},
+    remote::{message_text::ReplacedFirstChunks, target::Target},
 };
 
 impl Delivery {
@@ -53,7 +53,7 @@ impl Delivery {
         // Only mail from outside was checked, and so has results for an ARC seal to vouch for.
         let mut seal = String::new();
         if screening.is_checked {
-            let sealed = Box::pin(self.seal(mail, &signatures)).await;
+            let sealed = Box::pin(self.create_arc_set(mail, &signatures)).await;
             seal = sealed.map_err(|error| interrupted(mail, error))?;
         }
 
@@ -76,15 +76,18 @@ impl Delivery {
 
         let keys = self.directory.dkim_keys(&self.node, &author.domain).await?;
         let keys = keys.ok_or_else(|| Problem::failed("the forwarding domain was deleted"))?;
-        let signer = self.hash(mail, mail.conversion()).await?;
+        let signer = self.hash_for_dkim(mail, mail.conversion()).await?;
         let signer = signer.ok_or_else(|| Problem::failed("it cannot be converted with its new From"))?;
         Ok(Some(keys.sign(signer, self.node.clock.timestamp())?.into()))
     }
 
     /// Signs the message in its 7-bit form, and returns whether it can be converted at all. The conversion is repeated while the
     /// message is sent.
-    pub(super) async fn convert(&self, mail: &DueMail) -> Result<bool, DeliveryFailure> {
-        let Some(rewritten) = self.rewrite(mail, Some(ConversionTarget::SevenBit)).await? else {
+    pub(super) async fn convert_to_seven_bit(&self, mail: &DueMail) -> Result<bool, DeliveryFailure> {
+        let Some(rewritten) = self
+            .sign_converted(mail, Some(ConversionTarget::SevenBit))
+            .await?
+        else {
             return Ok(false);
         };
         // No other task sets `seven_bit`, so this stores the new value.
@@ -96,7 +99,7 @@ impl Delivery {
     /// parsed, the lines are simply broken.
     pub(super) async fn shorten_lines(&self, mail: &DueMail) -> Result<(), DeliveryFailure> {
         for conversion in [Some(ConversionTarget::ShortLines), None] {
-            if let Some(rewritten) = self.rewrite(mail, conversion).await? {
+            if let Some(rewritten) = self.sign_converted(mail, conversion).await? {
                 mail.short_lines.get_or_init(|| rewritten);
                 break;
             }
@@ -105,12 +108,12 @@ impl Delivery {
     }
 
     /// Computes our DKIM signatures for the message after `conversion`. Returns `None` if the message cannot be converted.
-    async fn rewrite(
+    async fn sign_converted(
         &self,
         mail: &DueMail,
         conversion: Option<ConversionTarget>,
-    ) -> Result<Option<Rewritten>, DeliveryFailure> {
-        let hashed = self.hash(mail, conversion).await;
+    ) -> Result<Option<SignedConversion>, DeliveryFailure> {
+        let hashed = self.hash_for_dkim(mail, conversion).await;
         let Some(signer) = hashed.map_err(|error| interrupted(mail, error))? else {
             return Ok(None);
         };
@@ -125,7 +128,7 @@ impl Delivery {
             }
         }
 
-        Ok(Some(Rewritten {
+        Ok(Some(SignedConversion {
             conversion,
             signatures: signatures.into(),
         }))
@@ -133,12 +136,12 @@ impl Delivery {
 
     /// Creates the ARC set (RFC 8617) for a forwarded message. The message must have been checked on arrival, so that its topmost
     /// Authentication-Results field is ours.
-    async fn seal(&self, mail: &DueMail, signatures: &[u8]) -> Result<String, Problem> {
+    async fn create_arc_set(&self, mail: &DueMail, signatures: &[u8]) -> Result<String, Problem> {
         let Some(keys) = self.forwarder_keys(mail).await? else {
             return Ok(String::new());
         };
 
-        let signer = self.hash(mail, mail.conversion()).await?;
+        let signer = self.hash_for_dkim(mail, mail.conversion()).await?;
         let signer = signer.ok_or_else(|| Problem::failed("it cannot be converted a second time"))?;
         Ok(keys.seal(signer.with_fields(signatures), self.node.clock.timestamp())?)
     }
@@ -166,14 +169,14 @@ impl Delivery {
             return Ok(Some(keys));
         }
 
-        // `postmaster` fails only if there are no keys, and then the message goes without a seal.
-        let host = postmaster(&self.node, &self.directory, &self.config.server.hostname).await;
+        // This lookup fails only if there are no DKIM keys for the host name, and then the message goes without an ARC seal.
+        let host = find_signing_postmaster(&self.node, &self.directory, &self.config.server.hostname).await;
         Ok(host.ok().map(|(_, keys)| keys).filter(|keys| keys.can_seal()))
     }
 
     /// Feeds the message, exactly as it will be sent but without our signatures, into a DKIM signer. Returns `None` if the message
     /// cannot be converted.
-    async fn hash(
+    async fn hash_for_dkim(
         &self,
         mail: &DueMail,
         conversion: Option<ConversionTarget>,
@@ -192,7 +195,7 @@ impl Delivery {
     pub(super) async fn read_as_sent<R: Send + 'static>(
         &self,
         mail: &DueMail,
-        beginning: Option<Arc<NewBeginning>>,
+        beginning: Option<Arc<ReplacedFirstChunks>>,
         conversion: Option<ConversionTarget>,
         mut reader: R,
         feed: fn(&mut R, &[u8]),

@@ -9,7 +9,7 @@ use smtp::{
 use store::record::reason::{Reason, ReasonKind};
 
 use super::{
-    AttemptEnd, Delivery, DueMail, Outcome, Progress,
+    AttemptEnd, Delivery, DeliveryProgress, DueMail, Outcome,
     detours::{find_block_reply, needs_new_connection, needs_other_server},
     outcomes::outcomes,
     pause::origin,
@@ -32,7 +32,7 @@ impl Delivery {
         mail: &DueMail,
         next: Option<&DueMail>,
         target: &Target,
-        progress: &mut Progress,
+        progress: &mut DeliveryProgress,
     ) -> Result<Vec<Outcome>, AttemptEnd> {
         let mail_origin = origin(mail, progress);
         let is_suitable = |lease: &mut Lease| {
@@ -49,7 +49,7 @@ impl Delivery {
             let next = next
                 .filter(has_same_target)
                 .filter(|next| !self.pool.is_paused(&lease, origin(next, progress)));
-            return self.transact(mail, next, lease, progress).await;
+            return self.send_and_handle_replies(mail, next, lease, progress).await;
         }
 
         let connected = tokio::select! {
@@ -66,9 +66,9 @@ impl Delivery {
                 Err(AttemptEnd::Stopped)
             }
             Err(error) => {
-                Box::pin(self.note_refused_session(target, &error)).await;
+                Box::pin(self.record_refused_session(target, &error)).await;
                 if let Some((host, reply)) = &error.block
-                    && Box::pin(self.note_block(mail, target, host, reply, progress)).await
+                    && Box::pin(self.record_ip_block(mail, target, host, reply, progress)).await
                 {
                     return Err(AttemptEnd::Diverted);
                 }
@@ -87,15 +87,15 @@ impl Delivery {
         }
     }
 
-    /// Leases a connection for a message into `progress`. Returns `false` if too many queues wait for the site, or the queue is
-    /// shutting down.
+    /// Leases a connection for a message into `progress`. Returns `false` if too many queues wait for the receiving site, or the
+    /// queue is shutting down.
     async fn connect(
         &self,
         mail: &DueMail,
         target: &Target,
-        progress: &mut Progress,
+        progress: &mut DeliveryProgress,
     ) -> Result<bool, Unreachable> {
-        // Return the old connection first, so that it does not count against the site's limit while this delivery waits.
+        // Return the old connection first, so that it does not count against the receiving site's limit while this delivery waits.
         if let Some(lease) = progress.lease.take() {
             lease.end().await;
         }
@@ -114,16 +114,16 @@ impl Delivery {
         Ok(progress.lease.is_some())
     }
 
-    /// Sends the message and acts on the replies: adjusts the site's limits, records blocks, tries a second server, and pauses or
-    /// resumes the domain.
+    /// Sends the message and acts on the replies: adjusts the receiving site's limits, records blocks, tries a second server, and
+    /// pauses or resumes the domain.
     ///
     /// The attempt does not count if a reused connection was to blame for the failure, or if this node is no longer the leader.
-    async fn transact(
+    async fn send_and_handle_replies(
         &self,
         mail: &DueMail,
         next: Option<&DueMail>,
         mut lease: Lease,
-        progress: &mut Progress,
+        progress: &mut DeliveryProgress,
     ) -> Result<Vec<Outcome>, AttemptEnd> {
         let is_reused = lease.connection.messages > 0;
         let results = self.send(mail, next, &mut lease, &mut progress.permit).await;
@@ -140,14 +140,17 @@ impl Delivery {
                 self.config.outbound.warm_up,
             )
             .await;
-        if self.note_authentication(mail, &mut lease, &results).await {
+        if self
+            .update_authentication_refusals(mail, &mut lease, &results)
+            .await
+        {
             Box::pin(lease.end()).await;
             return Err(AttemptEnd::Diverted);
         }
 
         let connection = &lease.connection;
         if let Some(reply) = find_block_reply(mail, connection, &results)
-            && Box::pin(self.note_block(mail, &lease.target, &connection.host, &reply, progress)).await
+            && Box::pin(self.record_ip_block(mail, &lease.target, &connection.host, &reply, progress)).await
         {
             Box::pin(lease.end()).await;
             return Err(AttemptEnd::Diverted);
@@ -190,7 +193,7 @@ impl Delivery {
         permit: &mut SendPermit,
     ) -> Vec<RecipientResult> {
         let count = mail.recipients.len();
-        let has_room = lease.has_room();
+        let has_room = lease.may_carry_next_message();
 
         // The envelope may have been sent already, pipelined behind the previous message.
         if !lease.connection.has_begun {
@@ -234,7 +237,9 @@ impl Delivery {
         let is_refused = (message.body != BodyKind::SevenBit && !offered.eight_bit_mime)
             || (message.options.utf8 && !offered.utf8);
         // Many clients declare 8BITMIME or SMTPUTF8 for mail that is plain ASCII. Such mail needs no conversion.
-        if is_refused && (self.text(mail).is_ascii().await || Box::pin(self.convert(mail)).await?) {
+        if is_refused
+            && (self.text(mail).is_ascii().await || Box::pin(self.convert_to_seven_bit(mail)).await?)
+        {
             parameters.body = BodyKind::SevenBit;
             parameters.options.utf8 = false;
         }

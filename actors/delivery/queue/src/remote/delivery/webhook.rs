@@ -80,7 +80,7 @@ impl Delivery {
             // This is ordinary mail that somebody has addressed to the webhook queue's domain name, so it bounces.
             let status = EnhancedCode::new(5, 1, 2);
             let failure = Failure::explained(ReasonKind::NoSuchAddress, status, "there is no such domain");
-            return mail.for_all(Err(failure));
+            return mail.same_outcome_for_all(Err(failure));
         };
 
         // Everybody who can see the message can see these reasons, so they contain neither the webhook's URL nor its response.
@@ -138,7 +138,7 @@ impl Delivery {
             return Ok(WebhookResult::Disabled(reason));
         }
 
-        // Each path that does not return here has found a reason to disable the webhook.
+        // The branches below either return the result of the attempt, or yield the reason for disabling the webhook.
         let reason = if self.has_feature(owner).await? {
             match self.post(&webhook, route, mail).await? {
                 Some(GONE) => "it replied 410 Gone",
@@ -163,8 +163,8 @@ impl Delivery {
         Ok(WebhookResult::Disabled(reason.to_owned()))
     }
 
-    /// Whether the tier of the tenant `owner` includes webhooks. This reads the store, because the in-memory directory may not know
-    /// a new tier yet.
+    /// Whether the service plan (tier) of the tenant `owner` includes webhooks. This reads the store, because the in-memory
+    /// directory may not know a new tier yet.
     async fn has_feature(&self, owner: TenantId) -> Result<bool, Problem> {
         let read = move |store: &Store| plan(&store.snapshot(), owner);
         Ok(owner == SYSTEM_TENANT || self.node.read(read).await??.has(Feature::Webhooks.word()))

@@ -36,8 +36,8 @@ impl ConnectionPool {
         self.connector_with_error(config).map(|(connector, _)| connector)
     }
 
-    /// Like [`Self::connector`], but also fails while `outbound.ca_file` cannot be read. Mail must then wait, because MTA-STS
-    /// policies would be missed.
+    /// Returns the connector for delivering mail. Unlike [`Self::connector`], this also fails while `outbound.ca_file` cannot be
+    /// read. Mail must then wait, because MTA-STS policies would be missed.
     pub(crate) fn mail_connector(&self, config: &Config) -> Result<Arc<Connector>, Unreachable> {
         match self.connector_with_error(config) {
             Ok((connector, None)) => Ok(connector),

@@ -145,14 +145,17 @@ impl ConnectionPool {
     ) -> Result<NextHop, Unreachable> {
         let warm_up = &self.0.warm_up;
         let clock = self.0.node.clock;
-        let spent_until = |source: &_| warm_up.spent_until(source, config.outbound.warm_up, clock);
+        let warm_up_limit_end =
+            |source: &_| warm_up.warm_up_limit_end(source, config.outbound.warm_up, clock);
 
-        let next = NextHop::find(config, route, facts, &|source| spent_until(source).is_some())?;
+        let next = NextHop::find(config, route, facts, &|source| {
+            warm_up_limit_end(source).is_some()
+        })?;
         if let NextHop::Server(target) = &next
             && let ServerChoice::Domain(_) = target.server
-            && let Some(until) = spent_until(&target.source)
+            && let Some(until) = warm_up_limit_end(&target.source)
         {
-            return Err(Unreachable::spent(&target.source, until));
+            return Err(Unreachable::warm_up_limit_reached(&target.source, until));
         }
         Ok(next)
     }

@@ -18,7 +18,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// Its reads then fail by their own timeouts, and a shorter limit here would turn the outage into a series of crashes.
 const START_LIMIT: Duration = Duration::from_mins(10);
 
-/// The actor that closes the pool's idle connections, and wakes queues when a site's pause ends early.
+/// The actor that closes the pool's idle connections, and wakes queues when a receiving site's pause ends early.
 pub struct PoolKeeper;
 
 /// The actor messages that [`PoolKeeper`] handles.
@@ -54,7 +54,8 @@ impl Actor for PoolKeeper {
         };
 
         if pool.0.node.cluster.is_some() && pool.0.node.is_leading() {
-            // Drop the cached sites, because other leaders may have saved newer limits meanwhile.
+            // Drop the cached limits of receiving sites that no delivery uses, because another node may have been the leader and
+            // saved newer limits meanwhile.
             pool.sites().retain(|_, site| Arc::strong_count(site) > 1);
             if let Some(connector) = pool.current_connector() {
                 connector.mta_sts.read_again().await;
@@ -63,7 +64,7 @@ impl Actor for PoolKeeper {
 
         let mut waker = ctx.tasks();
         waker.spawn("wake", pool.clone().wake_waiters());
-        pool.review_waiters();
+        pool.request_waiter_check();
         Ok(State {
             pool,
             timer: ctx.after(SWEEP_INTERVAL, Msg::Sweep),
@@ -78,7 +79,7 @@ impl Actor for PoolKeeper {
             state.is_stale = state.pool.load().await.is_err();
         }
         // Check the waiting queues on every sweep, because the previous check may have failed.
-        state.pool.review_waiters();
+        state.pool.request_waiter_check();
         if let Some(since) = Instant::now().checked_sub(IDLE_TIMEOUT) {
             state.close(since);
         }

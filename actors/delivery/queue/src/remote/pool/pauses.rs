@@ -1,7 +1,7 @@
-//! Begins, checks and ends the pauses during which a site gets no mail.
+//! Begins, checks and ends the pauses during which a receiving site gets no mail.
 //!
 //! Each pause has one record: the [`Site`]'s own record if the pause is for all mail, and otherwise a record for that class of
-//! [`Traffic`]. Queues only remember until when they need not ask again, and [`waiters`](super::waiters) wakes them if the pause
+//! [`TrafficClass`]. Queues only remember until when they need not ask again, and [`waiters`](super::waiters) wakes them if the pause
 //! ends earlier.
 
 use message::Timestamp;
@@ -18,21 +18,23 @@ use crate::{
         shaping::Shaping,
         site::Site,
         target::Unreachable,
-        traffic::{AwaitedLimit, Origin, Traffic},
+        traffic::{AwaitedLimit, MailOrigin, TrafficClass},
     },
-    replies::{Scope, asks_for_long_pause, judge},
+    replies::{Scope, asks_for_long_pause, classify_refusal},
 };
 
 /// Finds the class of mail that the replies for a message ask us to slow down, if any, and returns it with the reply.
 pub(super) fn find_blamed_traffic<'m>(
     connection: &Connection,
     results: &[RecipientResult],
-    origin: Origin<'m>,
-) -> Option<(Traffic<'m>, Reason)> {
+    origin: MailOrigin<'m>,
+) -> Option<(TrafficClass<'m>, Reason)> {
     let is_taken = results.iter().any(Result::is_ok);
     results.iter().find_map(|result| {
         let (refusal, reply) = match result {
-            Err(DeliveryFailure::Refused(phase, reply)) => (judge(*phase, reply, false), reply.to_string()),
+            Err(DeliveryFailure::Refused(phase, reply)) => {
+                (classify_refusal(*phase, reply, false), reply.to_string())
+            }
             Err(DeliveryFailure::Unsent) if !is_taken => {
                 (connection.last_refusal?, connection.failure().to_owned())
             }
@@ -43,29 +45,31 @@ pub(super) fn find_blamed_traffic<'m>(
         if refusal.wants_further_transaction || (is_taken && refusal.scope == Scope::SenderDomain) {
             return None;
         }
-        let traffic = origin.blamed_by(refusal)?;
+        let traffic = origin.class_blamed_by(refusal)?;
         Some((traffic, Reason::new(ReasonKind::Throttled, reply)))
     })
 }
 
 impl ConnectionPool {
-    /// Whether a pause at the site forbids sending mail of this origin over a connection that is already open.
-    pub(in crate::remote) fn is_paused(&self, lease: &Lease, origin: Origin<'_>) -> bool {
+    /// Whether a pause at the receiving site forbids sending a message with this sender domain and kind (submitted or forwarded)
+    /// over a connection that is already open.
+    pub(in crate::remote) fn is_paused(&self, lease: &Lease, origin: MailOrigin<'_>) -> bool {
         self.check_pauses(&lease.permit.site, origin).is_err()
     }
 
-    /// Fails if the site is paused for all mail, or for a class of mail to which this origin belongs.
-    pub(super) fn check_pauses(&self, site: &Site, origin: Origin<'_>) -> Result<(), Unreachable> {
+    /// Fails if the receiving site is paused for all mail, or for a class of mail to which the message belongs, such as forwarded
+    /// mail or the mail of one sending domain.
+    pub(super) fn check_pauses(&self, site: &Site, origin: MailOrigin<'_>) -> Result<(), Unreachable> {
         let now = self.0.node.clock.timestamp();
         if let Some(limit) = site.pause(now) {
-            return Err(Unreachable::paused(site.name(), Traffic::All, limit));
+            return Err(Unreachable::paused(site.name(), TrafficClass::All, limit));
         }
         if self.0.partial_pauses.is_empty() {
             return Ok(());
         }
 
-        for traffic in origin.parts() {
-            let shaping = Shaping::new(self.0.partial_pauses.get(&traffic.name_at(site.name())));
+        for traffic in origin.partial_classes() {
+            let shaping = Shaping::new(self.0.partial_pauses.get(&traffic.store_key_at(site.name())));
             if shaping.pause(now).is_some() {
                 return Err(Unreachable::paused(site.name(), traffic, shaping.limit));
             }
@@ -73,20 +77,20 @@ impl ConnectionPool {
         Ok(())
     }
 
-    /// Counts the failure of an attempt that began at `begun` against a class of mail, which may start a pause. Returns the site's
-    /// limit if the failure counts against all mail.
+    /// Counts the failure of an attempt that began at `begun` against a class of mail, which may start a pause. Returns the
+    /// receiving site's throttling record if the failure counts against all mail.
     pub(super) async fn count_failure(
         &self,
         site: &Site,
-        traffic: Traffic<'_>,
+        traffic: TrafficClass<'_>,
         begun: Timestamp,
         why: Reason,
     ) -> Option<AwaitedLimit> {
         let node = &self.0.node;
         let wants_long_pause = asks_for_long_pause(&why.text);
-        let name = traffic.name_at(site.name());
-        if traffic == Traffic::All {
-            site.note_failure(node, begun, why, wants_long_pause).await;
+        let name = traffic.store_key_at(site.name());
+        if traffic == TrafficClass::All {
+            site.record_failure(node, begun, why, wants_long_pause).await;
             let limit = site.limit();
             return Some(AwaitedLimit { name, limit });
         }
@@ -94,7 +98,7 @@ impl ConnectionPool {
         let now = node.clock.timestamp();
         let mut shaping = Shaping::new(self.0.partial_pauses.get(&name));
         // Messages that were already in flight when the pause began do not prolong the pause.
-        if shaping.pause(now).is_some() || !shaping.note_failure(begun, now, why, wants_long_pause) {
+        if shaping.pause(now).is_some() || !shaping.record_failure(begun, now, why, wants_long_pause) {
             return None;
         }
         if let Some(SiteLimit { until, why, .. }) = shaping.pause(now) {
@@ -104,30 +108,30 @@ impl ConnectionPool {
         None
     }
 
-    /// After a site has accepted a message, clears the failure counts and pauses of every class of mail to which the message
-    /// belongs.
-    pub(super) async fn count_success(&self, site: &Site, origin: Origin<'_>) {
+    /// After a receiving site has accepted a message, clears the failure counts and pauses of every class of mail to which the
+    /// message belongs.
+    pub(super) async fn count_success(&self, site: &Site, origin: MailOrigin<'_>) {
         let node = &self.0.node;
-        let mut had_failed = site.note_success(node).await;
+        let mut had_failed = site.record_success(node).await;
         if !self.0.partial_pauses.is_empty() {
-            for traffic in origin.parts() {
-                let name = traffic.name_at(site.name());
+            for traffic in origin.partial_classes() {
+                let name = traffic.store_key_at(site.name());
                 had_failed |= self.0.partial_pauses.remove(node, &name).await;
             }
         }
 
         if had_failed {
-            self.review_waiters();
+            self.request_waiter_check();
         }
     }
 
     /// Ends the pauses that apply to a message and began before an administrator's `queue retry`. Their failure counts remain, so
     /// the next refusal begins a new pause.
-    pub(super) async fn end_pauses(&self, site: &Site, origin: Origin<'_>, retried_at: Timestamp) {
+    pub(super) async fn end_pauses(&self, site: &Site, origin: MailOrigin<'_>, retried_at: Timestamp) {
         let node = &self.0.node;
         let mut has_ended = site.end_pause(node, retried_at).await;
-        for traffic in origin.parts() {
-            let name = traffic.name_at(site.name());
+        for traffic in origin.partial_classes() {
+            let name = traffic.store_key_at(site.name());
             let mut shaping = Shaping::new(self.0.partial_pauses.get(&name));
             if shaping.end_pause(retried_at, node.clock.timestamp()) {
                 self.0.partial_pauses.insert(node, &name, shaping.limit).await;
@@ -137,7 +141,7 @@ impl ConnectionPool {
 
         if has_ended {
             tracing::info!(target: "angarium::outbound", site = site.name(), "a retry has ended the pause at a site");
-            self.review_waiters();
+            self.request_waiter_check();
         }
     }
 }

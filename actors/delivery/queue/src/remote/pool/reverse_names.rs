@@ -1,7 +1,7 @@
 //! Avoids sending from an IP address of this server that has no reverse DNS (PTR), if there is an address of the other IP version.
 //!
-//! A site's refusal counts for that site alone, and for an hour. Our own DNS lookup of the addresses counts for all sites. An
-//! avoided address is only tried last, so mail still leaves from it if the other IP version does not work.
+//! A receiving site's refusal counts for that site alone, and for an hour. Our own DNS lookup of the addresses counts for all
+//! sites. An avoided address is only tried last, so mail still leaves from it if the other IP version does not work.
 
 use std::{collections::HashMap, net::IpAddr, time::Duration};
 
@@ -25,11 +25,11 @@ const CHECK_LIFETIME: Duration = Duration::from_mins(10);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How many PTR names of one IP address are resolved to confirm them.
-const MAX_NAMES: usize = 4;
+const MAX_PTR_NAMES: usize = 4;
 
 /// The result of the reverse DNS check for one of our IP addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum ReverseName {
+enum ReverseDnsStatus {
     /// The address has a PTR name that resolves back to the address (forward-confirmed reverse DNS).
     Confirmed,
     Missing,
@@ -37,8 +37,8 @@ enum ReverseName {
     Unknown,
 }
 
-/// A cache that holds, for each mail source, the IP version to avoid because its reverse DNS is missing, and the time of the
-/// lookup.
+/// A cache that holds, for each source of outgoing mail (an EHLO name with its local IP addresses), the IP version to avoid because
+/// its reverse DNS is missing, and the time of the lookup.
 #[derive(Default)]
 pub(super) struct CheckedSources(Mutex<HashMap<MailSource, (Option<IpVersion>, Instant)>>);
 
@@ -147,29 +147,31 @@ fn find_version(addresses: &[IpAddr], version: IpVersion) -> Option<IpAddr> {
 
 /// Chooses the IP version to avoid from the reverse DNS of our two addresses. Providers are stricter with IPv6, so mail moves to
 /// IPv6 only if that address is confirmed.
-const fn version_to_avoid(v4: ReverseName, v6: ReverseName) -> Option<IpVersion> {
+const fn version_to_avoid(v4: ReverseDnsStatus, v6: ReverseDnsStatus) -> Option<IpVersion> {
     match (v4, v6) {
-        (ReverseName::Missing, ReverseName::Confirmed) => Some(IpVersion::V4),
-        (ReverseName::Confirmed | ReverseName::Unknown, ReverseName::Missing) => Some(IpVersion::V6),
+        (ReverseDnsStatus::Missing, ReverseDnsStatus::Confirmed) => Some(IpVersion::V4),
+        (ReverseDnsStatus::Confirmed | ReverseDnsStatus::Unknown, ReverseDnsStatus::Missing) => {
+            Some(IpVersion::V6)
+        }
         _ => None,
     }
 }
 
-async fn check_reverse_name(dns: &Resolver, address: Option<IpAddr>) -> ReverseName {
+async fn check_reverse_name(dns: &Resolver, address: Option<IpAddr>) -> ReverseDnsStatus {
     let Some(address) = address else {
-        return ReverseName::Unknown;
+        return ReverseDnsStatus::Unknown;
     };
     match timeout(LOOKUP_TIMEOUT, has_confirmed_name(dns, address)).await {
-        Ok(Ok(true)) => ReverseName::Confirmed,
-        Ok(Ok(false)) => ReverseName::Missing,
-        Ok(Err(_)) | Err(_) => ReverseName::Unknown,
+        Ok(Ok(true)) => ReverseDnsStatus::Confirmed,
+        Ok(Ok(false)) => ReverseDnsStatus::Missing,
+        Ok(Err(_)) | Err(_) => ReverseDnsStatus::Unknown,
     }
 }
 
 /// Checks forward-confirmed reverse DNS for an address, as receiving servers do ("iprev", RFC 8601 §3).
 async fn has_confirmed_name(dns: &Resolver, address: IpAddr) -> Result<bool, DnsError> {
     let names = dns.ptr(address).await?.records;
-    for name in names.iter().take(MAX_NAMES) {
+    for name in names.iter().take(MAX_PTR_NAMES) {
         if dns.addresses(name).await?.records.contains(&address) {
             return Ok(true);
         }

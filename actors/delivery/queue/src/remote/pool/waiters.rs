@@ -1,4 +1,5 @@
-//! Wakes the queues that wait for a site's limit, when a successful delivery or `queue retry` ends that limit early.
+//! Wakes the queues that wait for the end of a receiving site's pause (recorded in a `SiteLimit`), when a successful delivery or
+//! `queue retry` ends that pause early.
 //!
 //! A queue waits either by pausing its domain or by deferring single recipients, and then saves a copy of the limit here. A task of
 //! the [keeper](super::keeper) compares the copies with the current limits. It deletes a copy only after it has woken the queue, so
@@ -32,21 +33,22 @@ use crate::{
     schedule::LONGEST_RETRY,
 };
 
-/// The actor path that a message's trail shows when the end of a site's pause has made the message due.
-const ACTOR: &str = "/connections";
+/// The actor path that a message's trail (delivery history) shows when the end of a receiving site's pause has made the message
+/// due.
+const TRAIL_ACTOR_PATH: &str = "/connections";
 
 /// How many recipients of one domain are made due when a pause ends early. Further recipients keep their retry time.
-const MAX_WOKEN: usize = 100_000;
+const MAX_WOKEN_RECIPIENTS: usize = 100_000;
 
 /// How many wake-up commands are submitted to the store concurrently.
-const COMMANDS_AT_ONCE: usize = 256;
+const MAX_CONCURRENT_COMMANDS: usize = 256;
 
-/// The sleep after each check of the waiting queues, so that many new waiters share the next check.
+/// The sleep after each check of the waiting queues, so that one check covers all queues that have registered meanwhile.
 const REVIEW_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ConnectionPool {
-    /// Registers the queue of a domain as waiting for a site's limit. The queue's pause or deferrals must already be committed to
-    /// the store.
+    /// Registers the queue of a domain to be woken if a receiving site's pause ends early. The queue's pause or deferrals must
+    /// already be committed to the store.
     pub(in crate::remote) async fn add_waiter(
         &self,
         tenant: TenantId,
@@ -57,17 +59,17 @@ impl ConnectionPool {
         if self.0.waiters.get(&waiter).as_ref() != Some(&awaited.limit) {
             self.0.waiters.insert(&self.0.node, &waiter, awaited.limit).await;
         }
-        // Check immediately, because the limit may have ended while the waiter was being registered.
-        self.review_waiters();
+        // Check immediately, because the receiving site's pause may have ended while the queue was being registered.
+        self.request_waiter_check();
     }
 
-    pub(super) fn review_waiters(&self) {
+    pub(super) fn request_waiter_check(&self) {
         if !self.0.waiters.is_empty() {
             self.0.review.notify_one();
         }
     }
 
-    /// Runs forever. On each request, wakes the waiting queues whose limits have ended.
+    /// Runs forever. On each request, wakes the queues that wait for a receiving site's pause that has ended.
     pub(super) async fn wake_waiters(self) {
         loop {
             self.0.review.notified().await;
@@ -77,7 +79,7 @@ impl ConnectionPool {
             }
 
             for (waiter, awaited) in self.0.waiters.starting_with("") {
-                if let Err(error) = self.review(&waiter, &awaited).await {
+                if let Err(error) = self.wake_if_limit_ended(&waiter, &awaited).await {
                     tracing::warn!(target: "angarium::outbound", waiter, %error, "cannot wake the mail that waits for a site");
                     break;
                 }
@@ -86,8 +88,8 @@ impl ConnectionPool {
         }
     }
 
-    /// Wakes a waiting queue and deletes its registration, if the limit that it waits for has ended.
-    async fn review(&self, waiter: &str, awaited: &SiteLimit) -> Result<(), Problem> {
+    /// Wakes a waiting queue and deletes its registration, if the receiving site's pause for which the queue waits has ended.
+    async fn wake_if_limit_ended(&self, waiter: &str, awaited: &SiteLimit) -> Result<(), Problem> {
         let node = &self.0.node;
         let is_outdated = awaited.until + LONGEST_RETRY < node.clock.timestamp();
         if !is_outdated && let Some((tenant, domain, name)) = parse_waiter(waiter) {
@@ -117,7 +119,7 @@ impl ConnectionPool {
             .try_read(move |store| waking_commands(&store.snapshot(), tenant, domain, &awaited, now))
             .await?;
 
-        for part in commands.chunks(COMMANDS_AT_ONCE) {
+        for part in commands.chunks(MAX_CONCURRENT_COMMANDS) {
             let mut proposals = Tasks::nested();
             for command in part.iter().cloned() {
                 let node = node.clone();
@@ -135,7 +137,7 @@ impl ConnectionPool {
     }
 }
 
-/// Splits the key of a waiting queue into its tenant, its domain and the name of the awaited limit.
+/// Splits the key of a waiting queue into its tenant, its domain and the store key of the pause for which the queue waits.
 fn parse_waiter(waiter: &str) -> Option<(TenantId, DomainName, &str)> {
     let (tenant, rest) = waiter.split_once(' ')?;
     let (domain, name) = rest.split_once(' ')?;
@@ -144,8 +146,8 @@ fn parse_waiter(waiter: &str) -> Option<(TenantId, DomainName, &str)> {
     Some((tenant, domain, name))
 }
 
-/// Builds the commands that make a domain's mail due now, if that mail waits for a site's limit. Mail that a server has deferred
-/// for another reason keeps its retry time. Does blocking reads of the store.
+/// Builds the commands that make a domain's mail due now, if that mail waits for the end of a receiving site's pause. Mail that a
+/// server has deferred for another reason keeps its retry time. Does blocking reads of the store.
 fn waking_commands(
     view: &View,
     tenant: TenantId,
@@ -156,7 +158,7 @@ fn waking_commands(
     let mut commands = Vec::new();
     let queue = Destination::Remote(domain.clone());
     let last_turn = retry_time_after_pause(awaited, awaited.until);
-    for row in spool::due_from(view, tenant, &queue, awaited.until.max(now), MAX_WOKEN)? {
+    for row in spool::due_from(view, tenant, &queue, awaited.until.max(now), MAX_WOKEN_RECIPIENTS)? {
         if row.due > last_turn {
             continue;
         }
@@ -178,7 +180,7 @@ fn waking_commands(
                 why: Reason::new(ReasonKind::Throttled, "the pause at the other server has ended"),
             },
             route: None,
-            actor: ACTOR.to_owned(),
+            actor: TRAIL_ACTOR_PATH.to_owned(),
             accept: None,
         }));
     }

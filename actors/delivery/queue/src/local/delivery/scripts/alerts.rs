@@ -15,21 +15,22 @@ use crate::{local::ALERT_SENDER, provenance::read_arrival};
 
 impl ScriptJob {
     /// Whether the message is a copy that returns to the account after the account's redirect has failed.
-    pub(super) fn is_kept_forward(&self, view: &View) -> Result<bool, Problem> {
+    pub(super) fn is_returned_redirect(&self, view: &View) -> Result<bool, Problem> {
         let arrival = read_arrival(view, self.args.tenant, self.recipient.message)?;
         Ok(arrival.is_some_and(|arrival| arrival.has_mark(Mark::NotForwarded)))
     }
 
-    /// Adds a copy in the INBOX if the scripts' plan would not store an alert or a returned redirect anywhere. Redirects stay in
-    /// the plan.
-    pub(super) fn keep_in_any_case(&self, view: &View, plan: &mut Plan) -> Result<(), Problem> {
+    /// Adds a copy in the INBOX if the message must not be lost and the Sieve scripts would store it nowhere. That applies to an
+    /// alert of this server, and to a message that returns after its redirect has failed. The scripts' redirects are still carried
+    /// out.
+    pub(super) fn ensure_inbox_copy(&self, view: &View, plan: &mut Plan) -> Result<(), Problem> {
         if !plan.stored.is_empty() {
             return Ok(());
         }
         let accepted = trail::accepted(view, self.args.tenant, self.recipient.message)?;
         let reason = if accepted.is_some_and(|step| step.actor == ALERT_SENDER) {
             "it is an alert"
-        } else if self.is_kept_forward(view)? {
+        } else if self.is_returned_redirect(view)? {
             "it could not be forwarded"
         } else {
             return Ok(());

@@ -1,10 +1,10 @@
-//! Computes the values for the Sieve tests `spamtest`, `virustest` and `environment`. The values come from the message's trail and
-//! from the spam filter, so no sender can forge them.
+//! Computes the values for the Sieve tests `spamtest`, `virustest` and `environment`. The values come from the message's trail
+//! (delivery history) and from the spam filter, so no sender can forge them.
 
 use sieve::{Circumstances, VirusScan};
 use store::record::{marks::ScanResult, spool::Arrival};
 
-use super::Findings;
+use super::SpamFindings;
 
 /// On the `spamtest` percent scale, junk scores at least this value and other mail scores less, so that one threshold in a script
 /// fits all filters.
@@ -13,7 +13,7 @@ const JUNK_PERCENT: u8 = 50;
 /// spam.
 const PERCENT_PER_POINT: f64 = 10.0;
 
-pub(super) fn circumstances(host: &str, arrival: Option<&Arrival>, findings: &Findings) -> Circumstances {
+pub(super) fn circumstances(host: &str, arrival: Option<&Arrival>, findings: &SpamFindings) -> Circumstances {
     let probability = spam::probability_at_delivery(findings.private_fields.as_bytes());
     let mut percent = probability.map(|probability| (100.0 * probability) as u8);
     percent = percent.max(
@@ -129,7 +129,7 @@ mod tests {
             let found = circumstances(
                 "mx",
                 Some(&arrival),
-                &Findings {
+                &SpamFindings {
                     is_report: false,
                     private_fields,
                     junk,

@@ -13,9 +13,9 @@ use store::{
 use super::ScriptJob;
 
 impl ScriptJob {
-    /// Removes the account's forwarding rule from a plan if the forwarding target is itself a recipient of the message. Redirects
-    /// of Sieve scripts stay.
-    pub(super) fn drop_second_copy(&self, view: &View, plan: &mut Plan) -> Result<(), Problem> {
+    /// Skips the account's forwarding rule for this delivery if the forwarding target is itself a recipient of the message.
+    /// Redirects of Sieve scripts stay.
+    pub(super) fn drop_duplicate_forwarding(&self, view: &View, plan: &mut Plan) -> Result<(), Problem> {
         if plan.sent.is_empty() {
             return Ok(());
         }

@@ -13,8 +13,8 @@ use store::{
 use super::ScriptJob;
 
 impl ScriptJob {
-    /// Removes the rejection mail from a plan if another member of the alias has already sent a rejection. Otherwise returns the
-    /// tracking record that marks this rejection as sent.
+    /// Drops the mail of a Sieve `reject` action if another member of the alias has already rejected the message. Otherwise returns
+    /// the record to save, which keeps the other members from sending a second rejection.
     pub(super) fn reject_once(
         &self,
         view: &View,
