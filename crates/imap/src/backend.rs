@@ -94,11 +94,12 @@ pub trait Backend: MessageSource + Send + Sync {
     fn view(&self, mailbox: MailboxRef) -> Result<Arc<MailboxView>>;
     /// The UIDs that were expunged after `modseq`, or `None` if the record of expunges no longer reaches back that far.
     fn vanished_since(&self, mailbox: MailboxRef, modseq: u64) -> Result<Option<NumberSet>>;
-    /// Returns the highest UID that any session has reported as `\Recent`, and then raises that mark to `claimed`.
+    /// Returns the highest UID that any session has reported as `\Recent` so far, and then raises that stored UID to `claimed`.
     fn recent(&self, mailbox: MailboxRef, claimed: u32) -> Result<u32>;
     /// Replaces the set of mailboxes and accounts whose changes wake the session.
     fn watch(&mut self, ids: Vec<Id>);
-    /// Like [`Self::watch`], for these accounts and the selected mailbox.
+    /// Makes the session wake up when one of these accounts or the selected mailbox changes. Like [`Self::watch`], this replaces
+    /// what was watched before.
     fn watch_selected(&mut self, mut accounts: Vec<Id>, selected: Option<MailboxRef>) {
         accounts.extend(selected.map(|mailbox| mailbox.id.id()));
         self.watch(accounts);
@@ -107,7 +108,7 @@ pub trait Backend: MessageSource + Send + Sync {
     /// The current wall-clock time.
     fn now(&self) -> Timestamp;
 
-    /// Begins a message for the next [`append`](Self::append).
+    /// Begins the upload of a message, which the next call of [`append`](Self::append) adds to a mailbox.
     fn begin_upload(&mut self, size: u64, flags: Flags, date: Option<Timestamp>) -> Result<()>;
     /// Adds bytes to the message that [`Self::begin_upload`] has begun.
     fn upload<'b>(&'b mut self, octets: &'b [u8]) -> Pending<'b, Result<()>>;

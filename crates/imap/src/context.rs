@@ -27,7 +27,8 @@ pub(crate) const COMPLETED: Completion = Ok(Cow::Borrowed("completed"));
 pub(crate) struct CommandContext<'t> {
     pub(crate) session: &'t mut ImapServer,
     pub(crate) backend: &'t mut dyn Backend,
-    /// The output of this turn. Bytes that a command writes here are sent before any replies that the command queues.
+    /// The bytes to send to the client for the current input. Bytes that a command writes here are sent before any replies that
+    /// the command queues.
     pub(crate) out: Vec<u8>,
     /// Whether the command has the prefix UID.
     pub(crate) by_uid: bool,
@@ -93,7 +94,8 @@ impl CommandContext<'_> {
             return Ok(());
         }
 
-        // IMAP4rev1 shows a message as `\Recent` in only one session. A read-only session does not claim the flag.
+        // IMAP4rev1 shows a message as `\Recent` in only one session. A read-only session shows the flag without taking it away
+        // from later sessions.
         if has_recent && let Some(last) = new.last() {
             let reported = self
                 .backend
@@ -139,7 +141,8 @@ impl CommandContext<'_> {
         let has_star = ranges.as_flattened().contains(&None);
         let highest = ranges.as_flattened().iter().flatten().max().copied().unwrap_or(0);
 
-        // Allow 1 together with `*` even in an empty mailbox, because clients send `1:*` there too.
+        // A sequence number above the message count is an error. But allow `1:*` even in an empty mailbox, because clients send
+        // it there too.
         if !self.by_uid && highest > selected.uids.len().max(has_star.into()) {
             return Err(bad("no message has this sequence number"));
         }

@@ -21,13 +21,15 @@ use crate::{
     view::{MailboxView, MessageRow},
 };
 
-/// A turn of the session ends when it has written this many bytes. Its last item or chunk may exceed the limit.
-pub(crate) const MAX_TURN_OUTPUT: usize = 256 << 10;
+/// A session pauses its replies after writing this many bytes, so that they can be sent before more are produced. The last FETCH
+/// item or chunk before the pause may exceed the limit.
+pub(crate) const MAX_OUTPUT_BYTES_PER_TURN: usize = 256 << 10;
 
-/// A turn also ends when it has read this many bytes of messages, even without sending them, as BINARY.SIZE does.
-const MAX_TURN_READ: u64 = 4 << 20;
+/// FETCH pauses after reading this many bytes of messages, even if it sends none of them, as with BINARY.SIZE.
+const MAX_READ_BYTES_PER_TURN: u64 = 4 << 20;
 
-/// The number of messages whose summaries are read from the store at once.
+/// The number of messages whose summaries (stored ENVELOPE, BODYSTRUCTURE and main header fields) are read from the store at
+/// once.
 const SUMMARY_BATCH: usize = 128;
 
 /// The FETCH replies for a set of messages, and how far they are written.
@@ -40,7 +42,7 @@ pub(crate) struct FetchReplies {
     pub(crate) recent: Arc<NumberSet>,
     pub(crate) uids: Arc<NumberSet>,
     pub(crate) items: Arc<[FetchItem]>,
-    /// The last UID whose reply was begun.
+    /// The UID of the last message whose FETCH reply was begun.
     pub(crate) done: u32,
     pub(crate) current: Option<PartialReply>,
     pub(crate) read_ahead: ReadAhead,
@@ -48,7 +50,7 @@ pub(crate) struct FetchReplies {
     pub(crate) failure: Option<ImapError>,
 }
 
-/// The progress of the FETCH reply for one message, which may span several turns.
+/// The progress of the FETCH reply for one message. A long reply is written in several steps, between which the output is sent.
 #[derive(Clone, Debug)]
 pub(crate) struct PartialReply {
     message: OpenMessage,
@@ -64,7 +66,7 @@ impl FetchReplies {
         let view = Arc::clone(&self.view);
         let uids = Arc::clone(&self.uids);
 
-        // Continue the reply that the previous turn has left unfinished.
+        // First continue the FETCH reply that the previous call has left unfinished.
         if let Some((mut reply, row)) = self.current.take().zip(view.row(self.done)) {
             reply.message.octets_read = 0;
             if !self.write_items(&mut reply, row, backend, out)? {
@@ -80,7 +82,7 @@ impl FetchReplies {
         let needs_whole_text = self.items.iter().any(FetchItem::is_whole_text);
         let mut octets_read = 0;
         if uids.len() as usize > SUMMARY_BATCH {
-            out.reserve(MAX_TURN_OUTPUT + MAX_TURN_OUTPUT / 8);
+            out.reserve(MAX_OUTPUT_BYTES_PER_TURN + MAX_OUTPUT_BYTES_PER_TURN / 8);
         }
 
         loop {
@@ -98,7 +100,7 @@ impl FetchReplies {
                 .into_iter();
             let start = out.len();
             for row in &batch {
-                if out.len() >= MAX_TURN_OUTPUT || octets_read >= MAX_TURN_READ {
+                if out.len() >= MAX_OUTPUT_BYTES_PER_TURN || octets_read >= MAX_READ_BYTES_PER_TURN {
                     return Ok(false);
                 }
                 let mut message = OpenMessage::new(self.mailbox, row, summaries.next().flatten());
@@ -126,9 +128,10 @@ impl FetchReplies {
                 return Ok(true);
             }
 
-            // End the turn if another batch of this size would not fit, because its summaries would then be read twice.
+            // Pause now if the replies for another batch of messages would probably exceed the output limit. Pausing in the
+            // middle of a batch would mean reading its summaries from the store twice.
             let batch_bytes = out.len() - start;
-            if out.len() + batch_bytes > MAX_TURN_OUTPUT {
+            if out.len() + batch_bytes > MAX_OUTPUT_BYTES_PER_TURN {
                 return Ok(false);
             }
         }
@@ -166,10 +169,10 @@ impl FetchReplies {
         backend: &dyn Backend,
         out: &mut Vec<u8>,
     ) -> Result<bool> {
-        // The limit counts from the start of this call, so that a short reply is never split over two turns. It can then still be
-        // taken back if its message turns out to be expunged.
-        let limit = out.len() + MAX_TURN_OUTPUT;
-        while out.len() < limit && reply.message.octets_read < MAX_TURN_READ {
+        // The output limit counts from the start of this call, so that the first part of a short reply is never sent alone. The
+        // reply can then still be taken back if its message turns out to be expunged.
+        let limit = out.len() + MAX_OUTPUT_BYTES_PER_TURN;
+        while out.len() < limit && reply.message.octets_read < MAX_READ_BYTES_PER_TURN {
             if let Some(literal) = &mut reply.literal {
                 if !literal.read(&mut reply.message, backend, out)? {
                     reply.literal = None;

@@ -50,11 +50,11 @@ pub(crate) struct ListEntry {
     is_subscribed: bool,
     has_children: bool,
     has_subscribed_children: bool,
-    /// Whether a subscribed name below this name does not appear in the reply itself.
+    /// Whether this name has a subscribed descendant that the LIST reply leaves out.
     has_unlisted_children: bool,
 }
 
-/// The replies to a LIST, which may be too long for one turn.
+/// The replies to a LIST command. There may be so many that they are written in several batches.
 #[derive(Debug)]
 pub(crate) struct ListReplies {
     pub(crate) request: ListRequest,
@@ -127,7 +127,7 @@ impl ListReplies {
         })
     }
 
-    /// The reply for a name that matches a pattern, and the mailbox whose STATUS follows it.
+    /// The LIST reply for an entry whose name matches a pattern, and the mailbox whose STATUS reply must follow, if any.
     pub(crate) fn reply<'e>(
         &self,
         namespace: &Namespace<'_>,

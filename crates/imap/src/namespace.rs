@@ -76,7 +76,8 @@ impl Namespace<'_> {
         format!("\"{}\"", self.backend.naming().separator)
     }
 
-    /// The user's domain if names of shared mailboxes abbreviate their owners, and otherwise the empty string.
+    /// The user's domain, if the server is set to abbreviate the owners' addresses in the names of shared mailboxes. Otherwise
+    /// the empty string.
     fn domain(self) -> String {
         if !self.backend.naming().has_short_owners {
             return String::new();
@@ -95,7 +96,8 @@ impl Namespace<'_> {
         self.encode_shown(&self.shown(name))
     }
 
-    /// Encodes a name that is already in the shown form: with the client's separator and character set, and quoted if needed.
+    /// Encodes a mailbox name that already has the configured namespace prefix for a reply: with the client's separator and
+    /// character set, and quoted if needed.
     pub(crate) fn encode_shown(self, name: &str) -> String {
         let name = &*self.backend.naming().swapped(name);
         if !self.is_utf8 {

@@ -75,11 +75,12 @@ impl NumberSet {
 
     /// The members of this set at the given positions. For a mailbox's UIDs, this converts sequence numbers to UIDs.
     pub fn at_positions(&self, positions: &Self) -> Self {
-        self.intersection(&self.spanning(positions))
+        self.intersection(&self.ranges_spanning_positions(positions))
     }
 
-    /// Ranges that cover the numbers at these positions. A range also includes the gaps between consecutive members of the set.
-    pub(crate) fn spanning(&self, positions: &Self) -> Self {
+    /// For each range of `positions`, the range from this set's member at the first position to its member at the last. Unlike
+    /// [`Self::at_positions`], the result also includes the numbers in between that are not members.
+    pub(crate) fn ranges_spanning_positions(&self, positions: &Self) -> Self {
         let ranges = positions.ranges();
         let ranges = ranges
             .filter_map(|range| Some(self.at(*range.start())?..=self.at(*range.end()).unwrap_or(u32::MAX)));

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The longest tag of a command, in bytes.
-const MAX_TAG: usize = 128;
+const MAX_TAG_BYTES: usize = 128;
 
 /// Parses an IMAP command line, with its literals inline and without its final CRLF. No method recurses, so input cannot overflow
 /// the stack.
@@ -68,8 +68,8 @@ impl<'a> Parser<'a> {
         Some(rest)
     }
 
-    /// Skips the gap at the start of `rest`, and returns the input from the next argument on. Returns `None` if there is no gap
-    /// or no argument.
+    /// Skips the separator between two arguments at the start of `rest`, and returns the input from the next argument on. Returns
+    /// `None` if there is no separator or no further argument.
     fn after_gap(&self, rest: &'a [u8]) -> Option<&'a [u8]> {
         let read = self.line.get(..self.line.len() - rest.len())?;
         let is_gap = matches!(rest, [b' ' | b'(', ..]) || matches!(read, [.., b')' | b'"']);
@@ -130,7 +130,7 @@ impl<'a> Parser<'a> {
     /// Reads the tag at the start of a command.
     pub fn tag(&mut self) -> Result<&'a str> {
         let tag = self.take_while_part("a tag", |byte| byte != b'+' && (is_atom(byte) || byte == b']'))?;
-        let is_valid = tag.len() <= MAX_TAG && matches!(self.rest, [] | [b' ', ..]);
+        let is_valid = tag.len() <= MAX_TAG_BYTES && matches!(self.rest, [] | [b' ', ..]);
         if !is_valid {
             return Err(expected("a tag"));
         }

@@ -6,13 +6,13 @@
 /// matched.
 #[derive(Debug)]
 pub(crate) struct Pattern {
-    words: Vec<Masks>,
+    words: Vec<TransitionMasks>,
     literals: usize,
 }
 
 /// The transition masks for one 64-bit word of the pattern's states.
 #[derive(Clone, Debug)]
-struct Masks {
+struct TransitionMasks {
     /// For each byte value, the states that can be entered by reading that byte.
     by_byte: [u64; 256],
     /// The states at which the pattern has `*`. They stay active on any byte.
@@ -23,7 +23,7 @@ struct Masks {
 
 impl Pattern {
     pub(crate) fn new(pattern: &str) -> Self {
-        let empty = Masks {
+        let empty = TransitionMasks {
             by_byte: [0; 256],
             stars: 0,
             wildcards: 0,

@@ -13,7 +13,7 @@ pub(crate) mod returned;
 use std::{mem, sync::Arc};
 
 use self::{
-    forest::{Forest, Member},
+    forest::{Forest, ThreadedMessage},
     matcher::Matcher,
     order::SortKey,
     returned::ReturnOptions,
@@ -29,15 +29,17 @@ use crate::{
     view::{MailboxView, MessageRow},
 };
 
-/// The work budget of one turn of a search. One unit is a tested key or a decoded byte, and takes about 10 ns.
-const TURN_WORK: usize = 1 << 20;
-/// A progress reply is sent after this many turns. It keeps the client from timing out, and ends the search if the client has
-/// disconnected.
+/// How much work a search does before it pauses and frees its thread. One unit is a tested search key or a decoded byte, and
+/// takes about 10 ns.
+const MAX_WORK_PER_TURN: usize = 1 << 20;
+/// A progress reply is sent after this many steps of a search, each of [`MAX_WORK_PER_TURN`]. The reply keeps the client from
+/// timing out, and ends the search if the client has disconnected.
 const PROGRESS_TURNS: u32 = 256;
-/// The cost of reading one record from the store, in the units of [`TURN_WORK`].
+/// The cost of reading one record from the store, in the units of [`MAX_WORK_PER_TURN`].
 const READ_WORK: usize = 1000;
 
-/// A SEARCH, SORT or THREAD in progress. Copies of the session share it instead of cloning it, because it grows with the mailbox.
+/// A SEARCH, SORT or THREAD in progress. The copies of the session that are kept for crash recovery share this state instead of
+/// cloning it, because it grows with the mailbox.
 #[derive(Debug)]
 pub(crate) struct Query {
     view: Arc<MailboxView>,
@@ -61,7 +63,7 @@ pub(crate) enum Results {
     /// For SORT: the sort keys, each with whether it is reversed; and for each matching message, its [sort
     /// value](order::sort_value) and number.
     Sorted(Vec<(SortKey, bool)>, Vec<(Vec<u8>, u32)>),
-    Threads(Algorithm, Vec<Member>),
+    Threads(Algorithm, Vec<ThreadedMessage>),
 }
 
 #[derive(Debug)]
@@ -91,7 +93,7 @@ impl Query {
         }
     }
 
-    /// Examines messages until the work budget of this turn is used up. Returns the reply once all messages are examined.
+    /// Examines the next messages, until [`MAX_WORK_PER_TURN`] is used up. Returns the reply once all messages are examined.
     pub(crate) fn step(
         &mut self,
         tag: &str,
@@ -103,7 +105,7 @@ impl Query {
         let mut work = 0;
         let (first, last) = self.matcher.criteria.bounds;
         for row in view.range(first.max(self.done.saturating_add(1))..=last) {
-            if work >= TURN_WORK {
+            if work >= MAX_WORK_PER_TURN {
                 self.turns += 1;
                 if self.turns.is_multiple_of(PROGRESS_TURNS) {
                     untagged!(*out, "OK still searching");
@@ -112,7 +114,7 @@ impl Query {
             }
 
             let mut content = None;
-            if self.matcher.is_opening_all() {
+            if self.matcher.should_read_ahead() {
                 content = self
                     .read_ahead
                     .next(selected.mailbox, view.range(row.uid..=last), backend);
@@ -134,7 +136,7 @@ impl Query {
         selected: &SelectedMailbox,
         backend: &dyn Backend,
     ) -> Result<()> {
-        if !self.matcher.matches_opened(row, content, backend)? {
+        if !self.matcher.matches_with_content(row, content, backend)? {
             return Ok(());
         }
 

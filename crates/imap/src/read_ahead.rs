@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// The most messages that are read ahead in one batch.
-const WINDOW: usize = 64;
+const MAX_READ_AHEAD_MESSAGES: usize = 64;
 
 /// How far a command has read ahead. Commands open messages by ascending UID.
 #[derive(Clone, Debug, Default)]
@@ -18,8 +18,8 @@ pub(crate) struct ReadAhead {
 }
 
 impl ReadAhead {
-    /// Returns the content of the first message in `rows`, if the backend has opened it ahead. When that message is beyond the
-    /// current window, the next window is read first.
+    /// Returns the content of the first message in `rows`, if the backend has opened it in advance. When that message is beyond
+    /// the batch that was last read ahead, the next batch is read first.
     pub(crate) fn next<'v>(
         &mut self,
         mailbox: MailboxRef,
@@ -29,14 +29,15 @@ impl ReadAhead {
         let uid = rows.next()?.uid;
         if uid > self.last_uid {
             let mut uids = vec![uid];
-            uids.extend(rows.take(WINDOW - 1).map(|row| row.uid));
+            uids.extend(rows.take(MAX_READ_AHEAD_MESSAGES - 1).map(|row| row.uid));
 
             // Reading ahead gains nothing for a single message.
             if uids.len() == 1 {
                 return None;
             }
 
-            // A backend that opens only some of the messages has reached its limit of bytes, so the window ends there.
+            // If the backend opens only some of the messages, it has reached its limit of bytes, so the batch ends at the last
+            // opened message.
             let opened = backend.open_ahead(mailbox, &uids);
             if !opened.is_empty() {
                 uids.truncate(opened.len());

@@ -4,7 +4,7 @@ use std::mem;
 
 /// How many bytes at the end of an overlong line are left in the input, so that the announcement of a literal there is not cut in
 /// two.
-const MAX_ANNOUNCEMENT: usize = 64;
+const MAX_LITERAL_ANNOUNCEMENT_BYTES: usize = 64;
 
 /// Collects the lines and literals of one IMAP command from input that arrives in pieces.
 #[derive(Clone, Debug, Default)]
@@ -47,7 +47,9 @@ pub(crate) enum Frame<'i> {
 impl CommandReader {
     pub(crate) fn is_ready(&self, input: &[u8], limit: usize) -> bool {
         !input.is_empty()
-            && (self.literal > 0 || input.len() > limit.max(MAX_ANNOUNCEMENT) || input.contains(&b'\n'))
+            && (self.literal > 0
+                || input.len() > limit.max(MAX_LITERAL_ANNOUNCEMENT_BYTES)
+                || input.contains(&b'\n'))
     }
 
     pub(crate) fn is_in_literal(&self) -> bool {
@@ -69,8 +71,9 @@ impl CommandReader {
             }
 
             let end = memchr::memchr(b'\n', input);
-            let line =
-                input.split_off(..end.map_or_else(|| input.len() - MAX_ANNOUNCEMENT, |end| end + 1))?;
+            let line = input.split_off(
+                ..end.map_or_else(|| input.len() - MAX_LITERAL_ANNOUNCEMENT_BYTES, |end| end + 1),
+            )?;
             let line = line
                 .strip_suffix(b"\r\n")
                 .or(line.strip_suffix(b"\n"))

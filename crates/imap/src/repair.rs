@@ -8,7 +8,7 @@ use message::{
 };
 
 /// How many bytes at the start of each line are kept, to recognise `Content-Transfer-Encoding: binary`.
-const KEPT_LINE_START: usize = 64;
+const MAX_LINE_START_BYTES: usize = 64;
 
 /// Repairs the [line ends](LineEnds) of a message up to its first binary part, where CR and LF are data.
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ impl LineRepair {
             chunk = rest;
             self.line_ends.feed(piece, out);
 
-            let room = KEPT_LINE_START - self.line.len();
+            let room = MAX_LINE_START_BYTES - self.line.len();
             self.line.extend_from_slice(piece.get(..room).unwrap_or(piece));
             if piece.ends_with(b"\n") {
                 self.has_binary_part = self.announces_binary_part();
@@ -70,13 +70,14 @@ pub(crate) enum MessageRepair {
     },
 }
 
-/// The state for continuing without the converter, which is kept while the converter has changed nothing. So a message whose MIME
-/// structure cannot be parsed is still stored.
+/// The state needed to store a message without converting its binary parts to base64. It is kept as long as the converter has
+/// changed nothing, so that a message whose MIME structure cannot be parsed is still stored.
 #[derive(Debug)]
 pub(crate) struct Fallback {
-    /// A line repair that has been fed the converter's output so far, and so can take over at any point.
+    /// A filter for line ends that has been fed the base64 converter's output so far, and so can replace the converter at any
+    /// point.
     lines: LineRepair,
-    /// The input that the converter holds back.
+    /// The input that the base64 converter has consumed but not yet written out.
     held: Vec<u8>,
 }
 

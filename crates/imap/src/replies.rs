@@ -8,7 +8,7 @@ use crate::{
     commands::list,
     context::CommandContext,
     failure::{ImapError, Result},
-    fetch::{FetchReplies, MAX_TURN_OUTPUT},
+    fetch::{FetchReplies, MAX_OUTPUT_BYTES_PER_TURN},
     numbers::NumberSet,
     query::Query,
     session::{AfterTurn, QueuedReply},
@@ -16,10 +16,10 @@ use crate::{
 };
 
 /// The most ranges of UIDs in one VANISHED reply, which keeps its line under 8 KiB. RFC 7162 §4
-const VANISHED_RANGES: usize = 350;
+const MAX_RANGES_PER_VANISHED_REPLY: usize = 350;
 
-/// Writes queued replies until the turn's output is full, and after the last of them the tagged reply. Returns whether all are
-/// written.
+/// Writes queued untagged replies until the output reaches its size limit, and after the last of them the tagged reply. Returns
+/// whether all are written.
 pub(crate) fn write(cx: &mut CommandContext<'_>) -> bool {
     while let Some(mut reply) = cx.session.replies.pop_front() {
         let is_written = match &mut reply {
@@ -38,7 +38,7 @@ pub(crate) fn write(cx: &mut CommandContext<'_>) -> bool {
                 list::write(cx, replies, done).or_else(|error| fail(cx, error))
             }
             QueuedReply::Encoded(rest) => {
-                put!(cx.out, rest.split_to(rest.len().min(MAX_TURN_OUTPUT)));
+                put!(cx.out, rest.split_to(rest.len().min(MAX_OUTPUT_BYTES_PER_TURN)));
                 Ok(rest.is_empty())
             }
             QueuedReply::Expunged(numbers) => Ok(write_expunged(numbers, &mut cx.out)),
@@ -71,7 +71,7 @@ pub(crate) fn write(cx: &mut CommandContext<'_>) -> bool {
     true
 }
 
-/// Runs a search for one turn, and returns whether it has ended. If so, its reply is queued.
+/// Runs the next step of a search, and returns whether the search has ended. If so, its reply is queued.
 fn continue_query(cx: &mut CommandContext<'_>, query: &Mutex<Query>) -> Result<bool> {
     // Do not continue a search after a crash, because the panic may have left its state inconsistent.
     if cx.session.has_crashed {
@@ -110,7 +110,10 @@ fn write_fetch(cx: &mut CommandContext<'_>, replies: &mut FetchReplies) -> Resul
 }
 
 fn write_expunged(numbers: &mut Vec<RangeInclusive<u32>>, out: &mut Vec<u8>) -> bool {
-    while let Some(range) = numbers.last_mut().filter(|_| out.len() < MAX_TURN_OUTPUT) {
+    while let Some(range) = numbers
+        .last_mut()
+        .filter(|_| out.len() < MAX_OUTPUT_BYTES_PER_TURN)
+    {
         match range.next_back() {
             Some(number) => put!(*out, "* ", number, " EXPUNGE\r\n"),
             None => drop(numbers.pop()),
@@ -120,8 +123,9 @@ fn write_expunged(numbers: &mut Vec<RangeInclusive<u32>>, out: &mut Vec<u8>) -> 
 }
 
 fn write_vanished(uids: &mut Vec<RangeInclusive<u32>>, is_earlier: bool, out: &mut Vec<u8>) -> bool {
-    while !uids.is_empty() && out.len() < MAX_TURN_OUTPUT {
-        let line = NumberSet::of_ranges(uids.drain(uids.len().saturating_sub(VANISHED_RANGES)..));
+    while !uids.is_empty() && out.len() < MAX_OUTPUT_BYTES_PER_TURN {
+        let line =
+            NumberSet::of_ranges(uids.drain(uids.len().saturating_sub(MAX_RANGES_PER_VANISHED_REPLY)..));
         untagged!(
             *out,
             "VANISHED {}{line}",

@@ -47,7 +47,7 @@ pub struct ImapSettings {
     pub keepalive: Duration,
 }
 
-/// What the connection does after it has sent the output of a turn.
+/// What the connection must do after it has sent the output of [`ImapServer::turn`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AfterTurn {
     /// Wait for input.
@@ -70,7 +70,7 @@ pub struct ImapServer {
     pub(crate) security: ClientSecurity,
     pub(crate) user: Option<AccountId>,
     pub(crate) selected: Option<SelectedMailbox>,
-    pub(crate) enabled: Enabled,
+    pub(crate) enabled: EnabledExtensions,
     pub(crate) notifications: Option<Arc<Notifications>>,
     pub(crate) reader: CommandReader,
     pub(crate) expecting: Expecting,
@@ -80,19 +80,19 @@ pub struct ImapServer {
     pub(crate) replies: VecDeque<QueuedReply>,
     /// The tagged reply, which is sent after all queued untagged replies.
     pub(crate) completion: Option<Result<Cow<'static, str>>>,
-    /// What the connection does once the tagged reply is sent.
+    /// What the connection must do once the tagged reply is sent, such as starting TLS or closing.
     pub(crate) then: AfterTurn,
     pub(crate) errors: u32,
     pub(crate) failed_logins: u32,
     /// When the session times out.
     pub(crate) expires: Tick,
-    /// Whether the next turn repeats one that has crashed.
+    /// Whether the session has crashed while it handled an input, and is about to get that input again.
     pub(crate) has_crashed: bool,
 }
 
 /// The extensions that the client has turned on.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Enabled {
+pub(crate) struct EnabledExtensions {
     pub(crate) rev2: bool,
     pub(crate) utf8: bool,
     pub(crate) condstore: bool,
@@ -119,7 +119,8 @@ pub(crate) struct Appending {
     pub(crate) rights: Rights,
     pub(crate) replaced: Option<(MailboxRef, u32)>,
     pub(crate) messages: u32,
-    /// The filter for the current message. Copies of the session share it without harm, because a crash loses the message anyway.
+    /// The filter that repairs the line ends of the current message. The copies of the session that are kept for crash recovery
+    /// share this filter without harm, because a crash loses the message anyway.
     pub(crate) repair: Arc<Mutex<MessageRepair>>,
     /// The size of the current message so far, in bytes as the client has sent them.
     pub(crate) size: u64,
@@ -137,7 +138,7 @@ pub(crate) struct Appending {
     pub(crate) failure: Option<ImapError>,
 }
 
-/// Untagged replies that may be too long for one turn.
+/// Untagged replies that are waiting to be written. They may be so long that they are written and sent in several steps.
 #[derive(Clone, Debug)]
 pub(crate) enum QueuedReply {
     /// A report of the changes in the selected mailbox, which are determined when this entry is reached.
@@ -170,7 +171,7 @@ impl ImapServer {
             security: ClientSecurity::Clear,
             user: None,
             selected: None,
-            enabled: Enabled::default(),
+            enabled: EnabledExtensions::default(),
             notifications: None,
             reader: CommandReader::default(),
             expecting: Expecting::Command,
@@ -184,13 +185,13 @@ impl ImapServer {
         }
     }
 
-    /// Tells the session that its next turn repeats a turn that has crashed. The command of that turn then fails, unless it was
-    /// committed before the crash.
+    /// Tells a copy of the session that the original has crashed, and that the interrupted input will be passed in again. The
+    /// command in that input then fails, unless it was committed before the crash.
     pub const fn recover(&mut self) {
         self.has_crashed = true;
     }
 
-    /// Whether a turn can consume any of this input.
+    /// Whether [`Self::turn`] would consume any of this input.
     pub fn is_ready(&self, input: &[u8]) -> bool {
         self.reader.is_ready(input, self.max_line())
     }

@@ -34,13 +34,13 @@ const VERSION: u8 = 1;
 /// The initial buffer size for a summary, in bytes. It is enough for most messages.
 const INITIAL_CAPACITY: usize = 2048;
 
-/// The summary of one message, encoded.
+/// The encoded summary of one message: its ENVELOPE, BODYSTRUCTURE, main header fields and the positions of its MIME parts.
 #[derive(Debug, Clone, Copy)]
 pub struct Summary<'a> {
     envelope: &'a [u8],
     /// The header fields that clients show in message lists, exactly as they are in the message.
     listed: &'a [u8],
-    /// 16-bit hashes of the names of all header fields that are not in `listed`.
+    /// 16-bit hashes of the names of the message's header fields that the summary does not store.
     others: &'a [u8],
     /// The encoded BODYSTRUCTURE, with a marker byte before and after each part's extension data.
     body: &'a [u8],
@@ -118,8 +118,8 @@ impl<'a> Summary<'a> {
         is_complete
     }
 
-    /// The MIME parts as [`message::Structure`] has them, except that parts inside attached messages, envelopes, descriptions and
-    /// line counts are missing.
+    /// The message's MIME parts, as in [`message::Structure`] but with less detail: without the parts inside attached messages,
+    /// and without envelopes, descriptions and line counts.
     pub fn parts(&self) -> Option<Vec<MimePart>> {
         parts::read(self.body, self.sections)
     }
@@ -173,7 +173,8 @@ impl SummaryScanner {
         self.outline().summarize(b"")
     }
 
-    /// Ends the scan of a message that will be delivered in several copies, each with its own trace fields and summary.
+    /// Ends the scan of a message that will be delivered in several copies. From the result, a summary can be built for each copy
+    /// with its own trace fields.
     pub fn outline(self) -> MessageOutline {
         MessageOutline {
             structure: self.structure.finish(),
@@ -186,7 +187,7 @@ impl MessageOutline {
     /// For a bounce or a read receipt: the thread of the original message that it quotes. The original's header must lie within
     /// `beginning`, the first chunks of the report.
     pub fn thread_of_returned(&self, beginning: &[&[u8]]) -> Option<ThreadId> {
-        thread::of_returned(&self.structure.parts, beginning)
+        thread::thread_of_quoted_original(&self.structure.parts, beginning)
     }
 
     /// Builds the summary for a copy that has `trace_fields` before its header. These must not include MIME fields or fields of

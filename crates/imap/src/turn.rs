@@ -36,7 +36,7 @@ pub enum ImapInput<'i> {
     End(&'i str),
 }
 
-/// The result of a turn.
+/// The result of [`ImapServer::turn`], which handles one input: the bytes to send, and what the connection must do next.
 #[derive(Debug)]
 pub struct ImapOutput {
     /// How many bytes of the input were consumed.
@@ -87,7 +87,7 @@ impl ImapServer {
             }
         }
 
-        // Start watching before the replies read the mailbox, so that no change in between is missed.
+        // Subscribe to changes before the queued replies read the mailbox, so that no change in between is missed.
         cx.session.watch(cx.backend);
         let is_complete = replies::write(&mut cx);
         let octets = cx.out;
@@ -166,7 +166,7 @@ fn announces_message(session: &ImapServer, text: &[u8]) -> bool {
     let rest = if session.is_appending() {
         Some(text)
     } else {
-        append::after_mailbox(text)
+        append::arguments_after_mailbox(text)
     };
     rest.is_some_and(|rest| !append::ends_before_url(rest))
 }
@@ -229,7 +229,7 @@ fn complete_command(cx: &mut CommandContext<'_>, completion: Completion) {
 
 /// Reports changes between commands: during IDLE, or after NOTIFY.
 fn report_watched_changes(cx: &mut CommandContext<'_>) {
-    // Start watching before reading the mailboxes, because a session that was just restarted watches nothing yet.
+    // Subscribe to changes before reading the mailboxes, because a session that was just restarted has no subscriptions yet.
     cx.session.watch(cx.backend);
     notify::report(cx);
 

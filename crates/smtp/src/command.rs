@@ -21,7 +21,7 @@ use crate::settings::SmtpSettings;
 pub(crate) const MAX_LINE: usize = 2048;
 
 /// The longest host name in EHLO, in bytes. RFC 5321 §4.5.3.1.2
-const MAX_HELLO_NAME: usize = 255;
+const MAX_HELLO_NAME_BYTES: usize = 255;
 
 /// A command with valid arguments.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -160,14 +160,14 @@ fn parse_hello<'a>(
     syntax: Syntax<'_>,
 ) -> Result<SmtpCommand<'a>, SmtpReply> {
     let is_allowed = |byte: &u8| byte.is_ascii_alphanumeric() || b"-._:[]".contains(byte);
-    let is_regular = (1..=MAX_HELLO_NAME).contains(&argument.len()) && argument.iter().all(is_allowed);
+    let is_regular = (1..=MAX_HELLO_NAME_BYTES).contains(&argument.len()) && argument.iter().all(is_allowed);
 
     let name = if is_regular {
         String::from_utf8_lossy(argument)
     } else if syntax.settings.strict {
         return Err(table::BAD_HELLO);
     } else {
-        let bytes = argument.iter().take(MAX_HELLO_NAME);
+        let bytes = argument.iter().take(MAX_HELLO_NAME_BYTES);
         bytes
             .map(|byte| if is_allowed(byte) { char::from(*byte) } else { '?' })
             .collect()

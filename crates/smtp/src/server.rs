@@ -49,7 +49,8 @@ pub struct SmtpServer<R> {
     lines: LineReader,
     /// Whether the client has ended its first EHLO with a bare LF. Such a client may end every command with a bare LF.
     uses_line_feeds: bool,
-    /// Whether the caller crashed on the command that is about to be received again. That command is then refused.
+    /// Whether the code that drives this state machine crashed on the command that is about to be received again. That command is
+    /// then refused.
     has_crashed: bool,
     /// Whether more input follows the current command.
     has_more_input: bool,
@@ -66,7 +67,8 @@ enum Expected {
     /// No input: the client must wait for the server's delayed greeting.
     Greeting,
     Command,
-    /// A response to a SASL challenge. `is_lost` is set if the caller has crashed, and with it lost the state of the exchange.
+    /// A response to a SASL challenge. `is_lost` is set if the code that drives this state machine has crashed, and so has lost
+    /// the state of the SASL exchange.
     SaslResponse {
         is_lost: bool,
     },

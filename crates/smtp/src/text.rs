@@ -24,7 +24,7 @@ pub(crate) enum LinePosition {
 
 /// The result of scanning one piece of input for the end of the message.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct ReadText {
+pub(crate) struct ScannedText {
     /// The message text, without the dots that the client has added by dot-stuffing. RFC 5321 §4.5.2
     pub(crate) octets: Bytes,
     /// The number of input bytes that belong to the message, including its final dot.
@@ -38,7 +38,7 @@ pub(crate) struct ReadText {
 impl LinePosition {
     /// Scans a piece of the message text. With `ends_with_dot`, which is for DATA, it undoes dot-stuffing and stops after
     /// CRLF.CRLF. In the chunks of BDAT, dots have no meaning. RFC 3030 §2
-    pub(crate) fn read(&mut self, input: &Bytes, ends_with_dot: bool) -> ReadText {
+    pub(crate) fn read(&mut self, input: &Bytes, ends_with_dot: bool) -> ScannedText {
         // `pieces` collects the text between removed dots, and `start` is the offset at which the current piece begins.
         let mut pieces: Vec<&[u8]> = Vec::new();
         let mut start = 0;
@@ -111,7 +111,7 @@ impl LinePosition {
             [only] if !has_bare_line_end => input.slice_ref(only),
             _ => pieces.concat().into(),
         };
-        ReadText {
+        ScannedText {
             octets,
             consumed: at,
             has_bare_line_end,

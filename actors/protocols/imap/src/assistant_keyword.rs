@@ -5,8 +5,8 @@ use imap::{ImapError, NumberSet, Result, view::MailboxView};
 use mailbox::restricted::{has_assistant_keyword, without_assistant_keyword};
 use message::mailbox::FlagChange;
 
-/// Splits a flag change into steps, each with its UIDs, that have the same effect but leave `$assistant` unchanged on every
-/// message.
+/// Splits a flag change into several changes, each with the UIDs that it applies to. Together they have the effect of the
+/// original change, except that the keyword `$assistant` stays as it is on every message.
 pub(crate) fn split_change_preserving_keyword(
     view: &MailboxView,
     uids: &NumberSet,

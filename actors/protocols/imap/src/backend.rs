@@ -55,7 +55,7 @@ use crate::{
     own_seen::OwnSeenView,
 };
 
-/// What every IMAP session of a listener needs.
+/// The settings and services that all IMAP sessions of one listener share.
 pub struct Parts {
     /// The listener's limits, timeouts and SASL mechanisms.
     pub settings: SessionSettings<ImapSettings>,
@@ -79,7 +79,7 @@ pub(crate) struct StoreBackend {
     pub(crate) connection: Arc<ConnectionState>,
     pub(crate) sasl: Sasl,
     pub(crate) waker: Waker,
-    /// The accounts that NOTIFY reports on.
+    /// The session's registration for wake-ups when one of the accounts that NOTIFY reports on changes.
     pub(crate) watch: SessionWatch,
     /// The subscription to changes of the selected mailbox, held during IDLE or after NOTIFY.
     pub(crate) subscription: Option<Subscription>,
@@ -90,7 +90,7 @@ pub(crate) struct StoreBackend {
 
 impl StoreBackend {
     /// Returns the user if they have a personal `\Seen` flag in this shared mailbox, and `None` if they use the common flag.
-    fn own_seen_reader(&self, mailbox: MailboxRef) -> Option<AccountId> {
+    fn user_with_personal_seen_flags(&self, mailbox: MailboxRef) -> Option<AccountId> {
         let (tenant, user) = self.user.filter(|(_, user)| *user != mailbox.owner)?;
         let directory = self.parts.logins.directory.snapshot();
         if directory
@@ -100,7 +100,8 @@ impl StoreBackend {
             return Some(user);
         }
 
-        // A read error is treated as "no personal flags", since the caller's next read of the store fails too.
+        // If the store cannot be read, assume that the user has no personal `\Seen` flags. This hides no failure, because the
+        // caller's next read of the store fails too.
         let marks = store::key::people::own_seen(tenant, mailbox.owner, user);
         let has_marks = self.snapshot().has(&marks).ok()?;
         if has_marks { Some(user) } else { None }
@@ -142,7 +143,7 @@ impl StoreBackend {
         self.parts.node.store.snapshot()
     }
 
-    fn store_command(&self, change: ListChange) -> Result<Command> {
+    fn build_store_command(&self, change: ListChange) -> Result<Command> {
         let (tenant, user) = self.user()?;
         Ok(match change {
             ListChange::Create {
@@ -351,7 +352,8 @@ impl Backend for StoreBackend {
         let (tenant, user) = self.user()?;
         let id = or_no_such_mailbox(mailbox::by_name(&snapshot, tenant, owner, name))?;
 
-        // A restricted login that may not see the real INBOX gets an empty stand-in.
+        // A restricted login (one whose credential opens only a part of the account) gets an empty INBOX if the real one is
+        // hidden from it.
         let is_own_inbox = owner == user && name.as_str() == "INBOX";
         if is_own_inbox && !self.access.rights(id, Rights::ALL).has(Rights::LOOKUP) {
             return Ok(MailboxInfo {
@@ -443,7 +445,7 @@ impl Backend for StoreBackend {
 
     fn change(&mut self, change: ListChange) -> Pending<'_, Result<()>> {
         Box::pin(async move {
-            let command = self.store_command(change)?;
+            let command = self.build_store_command(change)?;
             let _reserved = match &command {
                 Command::SetMetadata(set) => Some(metadata::reserve(&self.parts.node, set).await?),
                 _ => None,
@@ -456,7 +458,7 @@ impl Backend for StoreBackend {
         if is_empty_inbox(mailbox) {
             return Ok(empty_inbox::counters());
         }
-        if self.own_seen_reader(mailbox).is_some() {
+        if self.user_with_personal_seen_flags(mailbox).is_some() {
             return Ok(self.view(mailbox)?.counters);
         }
         Ok(views::counters(&or_no_such_mailbox(mailbox::state(
@@ -473,7 +475,7 @@ impl Backend for StoreBackend {
         let Parts { views, node, .. } = &*self.parts;
         let key = self.key(mailbox)?;
         let view = or_no_such_mailbox(views.view_with(&node.store, key, &mut self.own_view.lock()))?;
-        match self.own_seen_reader(mailbox) {
+        match self.user_with_personal_seen_flags(mailbox) {
             Some(reader) => self.own_seen.lock().view(&node.store, key, reader, view),
             None => Ok(view),
         }
@@ -496,8 +498,8 @@ impl Backend for StoreBackend {
         let stored = mailbox::recent_mark(&self.snapshot(), mailbox).map_err(unavailable)?;
         let mark = self.parts.views.claim_recent(mailbox, claimed).max(stored.get());
         if claimed > mark {
-            // Store the new mark in the background. If that write is lost, the messages are `\Recent` again, which
-            // RFC 3501 §2.3.2 allows.
+            // Store the highest UID that was reported as `\Recent`, without waiting for the write. If that write is lost, the
+            // messages are `\Recent` again, which RFC 3501 §2.3.2 allows.
             let command = Command::MarkRecent(MarkRecent {
                 mailbox,
                 up_to: Uid::new(claimed),
@@ -537,8 +539,8 @@ impl Backend for StoreBackend {
     fn begin_upload(&mut self, size: u64, flags: Flags, date: Option<Timestamp>) -> Result<()> {
         let date = date.unwrap_or_else(|| self.parts.node.clock.timestamp());
 
-        // For a restricted login, drop `$assistant` instead of failing: a mail client that saves an assistant's draft again may
-        // repeat that keyword.
+        // A login with a restricted credential may not set the keyword `$assistant`, which marks an assistant's drafts. Drop the
+        // keyword instead of failing, because a mail client that saves such a draft again may repeat it.
         let flags = if self.access.is_unrestricted() {
             flags
         } else {
@@ -631,7 +633,7 @@ impl Backend for StoreBackend {
                 assistant_keyword::split_change_preserving_keyword(&*self.view(mailbox)?, uids, change)?
             };
 
-            let reader = self.own_seen_reader(mailbox);
+            let reader = self.user_with_personal_seen_flags(mailbox);
             let mut all_modified = Vec::new();
             for (part, change) in steps {
                 let change = ChangeFlags {

@@ -30,10 +30,10 @@ use crate::errors::{blob_error, commit_error};
 
 /// A command that touches more messages than this reads them ahead, so that the store's committer thread does not wait for the
 /// disk.
-const READ_AHEAD_ABOVE: usize = 4;
+const MAX_MESSAGES_WITHOUT_READ_AHEAD: usize = 4;
 
-/// The ids of the store commands that the current turn has proposed. The journal belongs to the connection, so it survives a
-/// crash of the session actor.
+/// The ids of the store commands that the current turn (the session's handling of one input) has proposed. This journal belongs
+/// to the connection, so it survives a crash of the session actor.
 #[derive(Clone, Default)]
 pub(crate) struct TurnJournal(Arc<Mutex<ProposedCommands>>);
 
@@ -43,10 +43,10 @@ struct ProposedCommands {
     /// outdated generation stops it from proposing further commands.
     generation: u32,
     ids: VecDeque<CommandId>,
-    /// The UIDs of the current COPY or MOVE. A turn that is repeated after a crash needs them, because moved messages are no
-    /// longer in the mailbox.
+    /// The UIDs of the messages in the current COPY or MOVE. If the command is run again after a crash of the session, it needs
+    /// this list, because moved messages are no longer in the mailbox.
     copying: Option<NumberSet>,
-    /// The bulk job of the current COPY or MOVE, if that needs several store commands.
+    /// The job that tracks the current COPY or MOVE, if its messages do not fit into a single store command.
     job: Option<Arc<BulkJob>>,
 }
 
@@ -56,12 +56,14 @@ impl TurnJournal {
     }
 }
 
-/// Proposes a session's changes to the store, and records them in the turn's journal.
+/// Proposes an IMAP session's changes to the store. The id of each store command is recorded in the [`TurnJournal`], so that its
+/// outcome can be looked up after a crash of the session.
 pub(crate) struct Commits {
     node: Node,
     journal: TurnJournal,
     generation: u32,
-    /// Set only in a turn that is repeated after a crash: the ids of the commands that the crashed turn had proposed.
+    /// The ids of the store commands that the session had proposed just before it crashed. Set only while the restarted session
+    /// handles the interrupted input again.
     lost: Option<VecDeque<CommandId>>,
     upload: Option<Box<(Upload, Flags, Timestamp)>>,
     uploaded: Vec<NewMessage>,
@@ -92,7 +94,7 @@ impl Commits {
         proposed.job = None;
     }
 
-    /// Locks the journal. Fails if this turn's actor was killed and a new actor has taken over.
+    /// Locks the journal of proposed store commands. Fails if this session actor was killed and a restarted actor has taken over.
     fn lock_journal(&self) -> Result<MutexGuard<'_, ProposedCommands>> {
         let proposed = self.journal.lock();
         if proposed.generation != self.generation {
@@ -101,8 +103,9 @@ impl Commits {
         Ok(proposed)
     }
 
-    /// Commits a command that reads `messages` messages. A turn that is repeated after a crash proposes nothing, and instead
-    /// looks up the outcome of the crashed turn's next command.
+    /// Commits a store command, and returns its outcome. `messages` is the number of messages that the command reads. While the
+    /// session repeats an input after a crash, nothing is proposed: the outcome of the next command that was proposed before the
+    /// crash is looked up instead.
     pub(crate) async fn commit(&mut self, command: Command, messages: usize) -> Result<Outcome> {
         let store = &self.node.store;
         if let Some(lost) = &mut self.lost {
@@ -113,7 +116,7 @@ impl Commits {
         }
 
         let proposal = self.node.proposal(self.node.ids.id(), command);
-        if messages > READ_AHEAD_ABOVE {
+        if messages > MAX_MESSAGES_WITHOUT_READ_AHEAD {
             store.read_ahead(&proposal);
         }
 
@@ -157,7 +160,8 @@ impl Commits {
             return Err(blob_error(BlobError::Full));
         }
 
-        // Only the first message is uploaded directly, because a store command can carry at most one direct upload.
+        // Only the first message of an APPEND may go straight to the bucket, because a store command can carry at most one upload of
+        // that kind.
         let mut upload = if self.uploaded.is_empty() {
             Upload::direct(&self.node, tenant)
         } else {
@@ -192,15 +196,16 @@ impl Commits {
         }
     }
 
-    /// Records that the uploaded messages come from a restricted login. This write is idempotent, so it is not entered in the
-    /// journal.
+    /// Records in the store that the uploaded messages come from a login with a restricted credential. This write is safe to
+    /// repeat after a crash, so it is not entered in the [`TurnJournal`].
     pub(crate) async fn record_restricted(&mut self, key: MailboxKey) -> Result<()> {
         self.finish_upload();
         let recorded = restricted::record(&self.node, key, &self.uploaded).await;
         recorded.map_err(commit_error)
     }
 
-    /// Records that a restricted login deletes these messages. This write is idempotent, so it is not entered in the journal.
+    /// Records in the store that a login with a restricted credential deletes these messages. This write is safe to repeat after
+    /// a crash, so it is not entered in the [`TurnJournal`].
     pub(crate) async fn record_deletions(&mut self, mailbox: MailboxKey, uids: Vec<Uid>) -> Result<()> {
         let expunge = Expunge {
             mailbox,
@@ -226,7 +231,8 @@ impl Commits {
         self.finish_upload();
         let messages = std::mem::take(&mut self.uploaded);
 
-        // Messages are missing if the session was restarted between two turns of the upload.
+        // The uploaded messages are kept only by the session actor, so some are missing if that actor was restarted during the
+        // upload.
         if self.lost.is_none() && messages.len() != count as usize {
             return Err(ImapError::Crashed);
         }
@@ -254,10 +260,11 @@ impl Commits {
         Ok((first.uid_validity.get(), first.uid.get()))
     }
 
-    /// Builds the store command for APPEND or REPLACE. A message that a restricted login replaces can always be undeleted.
+    /// Builds the store command for APPEND or REPLACE. If the login's credential is restricted, REPLACE never removes the old
+    /// message permanently, so that the owner can restore it.
     fn import_command(&self, import: ImportMessages, access: &Access) -> Result<Command> {
-        // Skip these checks in a turn that is repeated after a crash: it proposes nothing, and the replaced message may already
-        // be gone.
+        // Skip the checks of REPLACE if the command is being run again after a crash of the session: nothing is proposed then,
+        // and the replaced message may already be gone.
         let Some((from, uid)) = import.replace.filter(|_| self.lost.is_none()) else {
             return Ok(Command::ImportMessages(import));
         };
@@ -288,11 +295,11 @@ impl Commits {
             && let Some(job) = self.bulk_job()?
         {
             let uids = uids.iter().map(Uid::new).collect();
-            return Box::pin(self.copy_many(&job, CopyMessages { uids, ..copy })).await;
+            return Box::pin(self.copy_or_move_in_batches(&job, CopyMessages { uids, ..copy })).await;
         }
 
-        // Normally the messages fit into one batch here. Several batches occur only in a cluster whose nodes are not all
-        // upgraded, and so has no bulk jobs.
+        // Normally the messages fit into one store command here. They need several only in a cluster that is not fully upgraded,
+        // and so cannot run a large copy as a `BulkJob`.
         let mut copied = CopiedUids::default();
         let result = self.copy_batches(&copy, &uids, &mut copied).await;
         if result.is_err() && !copy.remove {
@@ -323,7 +330,8 @@ impl Commits {
     }
 
     fn require_quota(&self, copy: &CopyMessages, uids: &[Uid]) -> Result<()> {
-        // Skip the check in a turn that is repeated after a crash, because its copies may already count towards the quota.
+        // Skip the quota check if COPY is being run again after a crash of the session, because the copies from the first attempt
+        // may already count towards the quota.
         if self.lost.is_none()
             && let Some(refusal) =
                 quota::find_exceeded_quota(&self.node.store.snapshot(), copy, uids).map_err(unavailable)?
@@ -391,7 +399,7 @@ fn add_copies(copied: &mut CopiedUids, outcome: Outcome) -> Result<()> {
     Ok(())
 }
 
-/// The UIDs in batches, each with its length.
+/// Splits the UIDs into batches of at most `size`, and returns each batch with its length.
 fn batches(uids: &NumberSet, size: usize) -> Vec<(usize, Vec<Uid>)> {
     let uids: Vec<Uid> = uids.iter().map(Uid::new).collect();
     uids.chunks(size)

@@ -12,8 +12,9 @@ use message::{MailboxId, mailbox::Rights};
 /// The id of the empty INBOX. No real mailbox has this id, because generated ids begin with their creation time.
 pub(crate) const ID: MailboxId = MailboxId::from_bytes([0; 16]);
 
-/// The rights `rswte` in the empty INBOX. Without `l` it is not listed, and without `i` it stays empty. The rights to change
-/// messages make SELECT answer READ-WRITE (RFC 4314 §5.2), because Python's imaplib raises an error on READ-ONLY.
+/// The ACL rights in the empty stand-in for INBOX: `rswte` (read, set `\Seen`, write flags, delete and expunge messages). Without
+/// `l` (lookup) the mailbox is not listed, and without `i` (insert) it stays empty. The rights to change messages make SELECT
+/// answer READ-WRITE (RFC 4314 §5.2), because Python's imaplib raises an error on READ-ONLY.
 pub(crate) const RIGHTS: Rights = Rights::READ
     .with(Rights::SEEN)
     .with(Rights::WRITE)

@@ -58,7 +58,7 @@ pub fn settings(config: &Config, listener: &Listener, security: &Security) -> Se
     })
 }
 
-/// The state of a session after a turn, from which it continues after a crash.
+/// A copy of the IMAP session's state, taken after each handled input. A crashed session is restarted from this copy.
 #[derive(Clone)]
 struct Checkpoint {
     server: Arc<ImapServer>,
@@ -86,7 +86,8 @@ pub struct ImapSession {
     parts: Arc<Parts>,
     connection: Arc<ConnectionState>,
     state: Checkpoint,
-    /// The session's backend. It is `None` during a turn, which takes it along to the thread pool.
+    /// The session's access to the store. It is `None` while an input is being handled, because it is then moved to the thread
+    /// pool.
     backend: Option<Box<StoreBackend>>,
 }
 
@@ -221,7 +222,8 @@ impl Session for ImapSession {
 }
 
 impl ImapSession {
-    /// Runs one turn of the protocol. After the login, a turn may block on store reads, so it runs on the thread pool.
+    /// Passes one input to the IMAP state machine, and returns its output. After the login this may block on store reads, so it
+    /// runs on the thread pool.
     async fn run_turn(&mut self, input: Input, now: Tick) -> Result<ImapOutput, ActorError> {
         let mut server = ImapServer::clone(&self.state.server);
         let backend = self.backend.take();

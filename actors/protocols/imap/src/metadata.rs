@@ -23,7 +23,7 @@ pub(crate) async fn reserve(node: &Node, set: &SetMetadata) -> Result<NamedLock>
 
     let view = node.store.snapshot();
     let mut entries = metadata(&view, set.tenant, set.account, set.mailbox, set.user).map_err(unavailable)?;
-    let before = bytes_of(&entries);
+    let before = total_entry_bytes(&entries);
     for (name, value) in &set.entries {
         match value {
             Some(value) => entries.insert(name.clone(), value.clone()),
@@ -32,7 +32,7 @@ pub(crate) async fn reserve(node: &Node, set: &SetMetadata) -> Result<NamedLock>
     }
 
     // A change that adds no bytes is always allowed, so that an account over its quota can still change and remove entries.
-    let growth = bytes_of(&entries).saturating_sub(before);
+    let growth = total_entry_bytes(&entries).saturating_sub(before);
     if growth == 0 {
         return Ok(lock);
     }
@@ -45,6 +45,6 @@ pub(crate) async fn reserve(node: &Node, set: &SetMetadata) -> Result<NamedLock>
     Ok(lock)
 }
 
-fn bytes_of(entries: &BTreeMap<String, Bytes>) -> usize {
+fn total_entry_bytes(entries: &BTreeMap<String, Bytes>) -> usize {
     entries.iter().map(|(name, value)| name.len() + value.len()).sum()
 }

@@ -12,8 +12,8 @@ use store::{key::mailbox::MailboxKey, read::people::own_seen, store::Store};
 pub(crate) struct OwnSeenView(Option<(MailboxKey, Arc<MailboxView>)>);
 
 impl OwnSeenView {
-    /// Applies the reader's personal `\Seen` flags to the shared view. The flags are read after that view, so they are never
-    /// older than it. Blocks on store reads.
+    /// Returns the view of a shared mailbox with the reader's personal `\Seen` flags in place of the common ones. The personal
+    /// flags are read after the shared view, so they are never older than that view. Blocks on store reads.
     pub(crate) fn view(
         &mut self,
         store: &Store,

@@ -35,7 +35,7 @@ use super::{
     SmtpSession,
     body::{Body, IncomingMessage},
     masks::mask_envelope,
-    new_recipients::{MAX_HELD, hold_commands},
+    new_recipients::{MAX_HELD_RECIPIENTS, build_hold_commands},
     quota::sending_refusal,
     replies::blob_error_reply,
 };
@@ -48,7 +48,7 @@ pub type ExtraCommands = Box<dyn FnOnce(&mut Spooled) -> (CommandId, Vec<Command
 pub type Together = ExtraCommands;
 
 /// The result of the last checks of a message.
-pub(super) enum Checked {
+pub(super) enum CheckOutcome {
     Passed(Box<CheckedMessage>),
     Refused(SmtpReply),
 }
@@ -58,9 +58,11 @@ pub(super) struct CheckedMessage {
     pub(super) spooled: Spooled,
     /// The message text. This handle must stay alive until the store has answered the command that accepts the message.
     blob: PendingBlob,
-    /// Recipients to be held in the queue, because forwarding to them would vouch for an author who is not authenticated.
+    /// The recipients whose copies are put on hold in the queue instead of being forwarded, because this server would otherwise
+    /// vouch for an author (From) who is not authenticated.
     not_forwarded: Vec<RecipientNumber>,
-    /// For a message from a masked address: the commands that record its conversation.
+    /// For a message from a masked address (an alias that hides the real one): the store commands that record its conversation,
+    /// so that follow-ups are sent from the same masked address.
     mask_records: Vec<Command>,
 }
 
@@ -77,8 +79,8 @@ impl SmtpSession {
             not_forwarded,
             mask_records,
         } = match self.finish_and_check().await? {
-            Checked::Passed(checked) => *checked,
-            Checked::Refused(reply) => return Ok(reply),
+            CheckOutcome::Passed(checked) => *checked,
+            CheckOutcome::Refused(reply) => return Ok(reply),
         };
 
         // Collect the commands that must be committed atomically with the message.
@@ -96,7 +98,7 @@ impl SmtpSession {
                 Err(reply) => return Ok(reply),
             }
         } else {
-            hold_commands(
+            build_hold_commands(
                 &spooled,
                 not_forwarded,
                 &Reason::new(ReasonKind::Refused, HoldMark::UnprovenAuthor.to_string()),
@@ -184,7 +186,7 @@ impl SmtpSession {
 
     /// Writes the rest of the message text, and runs the final checks. The message is not committed yet, so a dry run can stop
     /// here.
-    pub(super) async fn finish_and_check(&mut self) -> Result<Checked, ActorError> {
+    pub(super) async fn finish_and_check(&mut self) -> Result<CheckOutcome, ActorError> {
         self.end_text().await;
         if self.has_lost_login() {
             self.body = Some(Body::Failed(table::AUTH_REQUIRED));
@@ -192,7 +194,7 @@ impl SmtpSession {
 
         let writing = match self.body.take() {
             Some(Body::Writing(writing)) => writing,
-            Some(Body::Failed(reply)) => return Ok(Checked::Refused(reply)),
+            Some(Body::Failed(reply)) => return Ok(CheckOutcome::Refused(reply)),
             None => return Err(ActorError::because("a message has ended that has not begun")),
         };
         let Some(id) = self.message_id() else {
@@ -200,8 +202,8 @@ impl SmtpSession {
         };
 
         Ok(match self.check_message(id, writing).await {
-            Ok(checked) => Checked::Passed(Box::new(checked)),
-            Err(reply) => Checked::Refused(reply),
+            Ok(checked) => CheckOutcome::Passed(Box::new(checked)),
+            Err(reply) => CheckOutcome::Refused(reply),
         })
     }
 
@@ -235,14 +237,16 @@ impl SmtpSession {
             None => false,
         };
 
-        // Masking comes after the scanners, because a scanner may have added the user's login name to the header.
+        // Hide the real address behind a masked sender address only after the scanners have run, because a scanner may have added
+        // the user's login name to the header.
         let masked = match writing.authorship {
             Some(authorship) => Box::pin(self.apply_mask(authorship, &mut blob, &mut writing.signer)).await?,
             None => None,
         };
         if let Some(masked) = &masked {
             writing.author = masked.mask.domain().name().cloned();
-            // A mailing list must check the masked author, because that is the author whom its members will see.
+            // If the message is from a masked address, mailing lists must check the rewritten header, because their members will
+            // see that address as the author.
             if let Some(header) = &mut writing.collected_header {
                 header.bytes.clone_from(&masked.header);
             }
@@ -311,7 +315,7 @@ impl SmtpSession {
         if held.len() == spooled.recipients.len() && spooled.reverse_path != ReversePath::Null {
             return Err(SmtpReply::new("550 5.7.26", &format!("Refused: {WOULD_VOUCH}")));
         }
-        if held.len() > MAX_HELD || spooled.screening.quarantine.is_some() {
+        if held.len() > MAX_HELD_RECIPIENTS || spooled.screening.quarantine.is_some() {
             spooled
                 .screening
                 .quarantine
@@ -347,7 +351,8 @@ impl SmtpSession {
             return table::LOCAL_ERROR;
         };
 
-        // The store answers this lookup after the crashed session's proposal, which by then is either applied or withdrawn.
+        // The store handles this lookup only after the command that the crashed session had proposed. So the answer is final:
+        // that command has been either applied or withdrawn.
         match self.parts.node.store.recall(self.tenant(), id).await {
             Ok(true) => accepted_reply(id),
             Err(_) if self.is_store_shared() => table::UNCONFIRMED,
@@ -423,8 +428,8 @@ impl SmtpSession {
 
             for (address, route) in &recipient.route {
                 let is_new = match route {
-                    // Do not merge a masked address with another address of its owner: that would tell the sender who owns the
-                    // mask.
+                    // Do not remove a masked address as a duplicate of another address of the same account: that would tell the
+                    // sender who owns the masked address.
                     Route::Local(_) if directory.tenant_of_mask(address).is_some() => {
                         seen_addresses.insert(address.lookup_key())
                     }
@@ -454,7 +459,8 @@ impl SmtpSession {
                     options: options.clone(),
                 });
 
-                // An alias with several targets yields only one report of success, for its first target.
+                // If an alias has several targets, only the first keeps NOTIFY=SUCCESS, so that the sender gets a single delivery
+                // notification for the alias.
                 options.notify = options.notify.map(Notify::without_success);
             }
         }

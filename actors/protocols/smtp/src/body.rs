@@ -25,8 +25,8 @@ use telemetry::SECURITY_SENDERS_FORGED;
 use super::{
     SmtpSession,
     masks::Authorship,
-    replies::{blob_error_reply, still_loading},
-    text::{TextFilter, forged_author, unlisted_author},
+    replies::{blob_error_reply, directory_loading_reply},
+    text::{TextFilter, forged_author_reply, unlisted_author_reply},
 };
 
 /// The state of the message whose text is arriving.
@@ -137,7 +137,8 @@ impl IncomingMessage {
             header.feed(bytes);
         }
         if let Some(claims) = &claims {
-            // `claims` is set exactly when these bytes hold the whole header section.
+            // `claims` (the addresses in From and Sender) is set only in the one call in which `bytes` holds the whole header
+            // section.
             self.authorship = Some(Authorship::new(claims, bytes));
             let author = claims.from.first();
             self.author = author.and_then(|author| author.domain().name().cloned());
@@ -217,7 +218,7 @@ impl SmtpSession {
     /// Whether the message is for a mailing list.
     fn is_list_post(&self) -> bool {
         self.routes()
-            .any(|(address, route)| self.posted_to(address, route).is_some())
+            .any(|(address, route)| self.find_addressed_list(address, route).is_some())
     }
 
     /// Whether the message gets DKIM signatures: it was submitted, and is for another server or a mailing list.
@@ -282,7 +283,7 @@ impl SmtpSession {
     fn compose_received_field(&self, id: MessageId, settings: impl FnOnce() -> Settings) -> String {
         let server = &self.state.server;
 
-        // The field names a recipient only if there is just one, so that blind copies stay hidden. RFC 5321 §7.2
+        // The Received field names a recipient only if there is just one, so that blind copies stay hidden. RFC 5321 §7.2
         let recipients = server
             .transaction()
             .map(|transaction| transaction.recipients.as_slice());
@@ -341,9 +342,9 @@ impl SmtpSession {
     fn check_written(&mut self, written: Result<Option<Claims>, WriteFailure>) {
         match written {
             Ok(None) => {}
-            Ok(Some(claims)) if self.may_claim(&claims) => {}
+            Ok(Some(claims)) if self.may_use_author_addresses(&claims) => {}
             Ok(Some(_)) if !self.is_tenant_loaded() => {
-                self.fail_body(WriteFailure::Text(still_loading()));
+                self.fail_body(WriteFailure::Text(directory_loading_reply()));
             }
             Ok(Some(claims)) => self.refuse_forged_author(&claims),
             Err(error) => self.fail_body(error),
@@ -355,11 +356,11 @@ impl SmtpSession {
         let access = self.access();
         let mut authors = claims.from.iter().chain(&claims.sender);
         let (reason, reply) = if authors.all(|author| access.may_send(author)) {
-            ("From or Sender is not the account's", forged_author())
+            ("From or Sender is not the account's", forged_author_reply())
         } else {
             (
                 "From or Sender is outside the credential's restriction",
-                unlisted_author(),
+                unlisted_author_reply(),
             )
         };
 
@@ -377,7 +378,7 @@ impl SmtpSession {
     }
 
     /// Whether the client may use every address in From and Sender.
-    fn may_claim(&self, claims: &Claims) -> bool {
+    fn may_use_author_addresses(&self, claims: &Claims) -> bool {
         let mut authors = claims.from.iter().chain(&claims.sender);
         authors.all(|author| self.may_send_as(&ReversePath::Address(author.clone())))
     }

@@ -19,8 +19,8 @@ use supervision::{ActorError, Settings};
 
 use super::{
     Parts, SmtpSession,
-    accept::Checked,
-    text::{forged_author, unlisted_author},
+    accept::CheckOutcome,
+    text::{forged_author_reply, unlisted_author_reply},
 };
 pub use super::{
     accept::{ExtraCommands, Together},
@@ -35,8 +35,8 @@ const MESSAGE_TEXT: &str = "the message";
 /// Builds the session [`Parts`] of the first listener for a protocol, or returns `None` if there is no such listener.
 type MakeParts = dyn Fn(&Config, Protocol) -> Option<Parts> + Send + Sync;
 
-/// A service that builds the session [`Parts`] of a listener, so that administrative commands can run a session like that
-/// listener's.
+/// A factory for the settings and services ([`Parts`]) of a listener's SMTP sessions. With it, administrative commands can run a
+/// session that behaves like that listener's.
 #[derive(Clone)]
 pub struct ListenerParts(pub Arc<MakeParts>);
 
@@ -114,7 +114,7 @@ impl Refused {
     /// Whether From or Sender has an address that the account, or its restricted credential, may not use.
     #[must_use]
     pub fn is_forged_author(&self) -> bool {
-        self.has_reply(&forged_author()) || self.has_reply(&unlisted_author())
+        self.has_reply(&forged_author_reply()) || self.has_reply(&unlisted_author_reply())
     }
 
     /// Whether the session has sent exactly this reply. The whole line is compared, because different refusals share their status
@@ -168,8 +168,8 @@ impl DirectMail {
         let screener = parts.screener.clone().filter(|_| self.peer.is_some());
         let mut session = self.start(parts);
         session.direct_credential = credential.map(Box::new);
-        // Of the checks for untrusted clients, a dry run applies only this check of the sender, which needs no DNS lookup about
-        // the client.
+        // A dry run skips the checks for untrusted clients, except for this check of the sender address, which needs no DNS
+        // lookup about the client.
         if let Err(reply) = session.screen_sender_with(screener.as_deref(), &self.from) {
             return Ok(Err(Refused::new(
                 &format!("MAIL FROM:{}", self.from),
@@ -181,8 +181,8 @@ impl DirectMail {
             return Ok(Err(refused));
         }
         Ok(match session.finish_and_check().await? {
-            Checked::Passed(checked) => Ok(checked.spooled),
-            Checked::Refused(reply) => Err(Refused::new(MESSAGE_TEXT, reply.wire())),
+            CheckOutcome::Passed(checked) => Ok(checked.spooled),
+            CheckOutcome::Refused(reply) => Err(Refused::new(MESSAGE_TEXT, reply.wire())),
         })
     }
 

@@ -59,7 +59,7 @@ use tokio::time::Instant;
 
 pub use self::{log::RefusedMail, settings::settings, text::header_limits};
 
-/// The state of a session after a turn, from which it continues after a crash.
+/// A copy of the SMTP session's state, taken after each handled input. A crashed session is restarted from this copy.
 #[derive(Clone, Debug)]
 struct Checkpoint {
     server: SmtpServer<Routes>,
@@ -77,7 +77,7 @@ struct Checkpoint {
     quota_left: Option<u64>,
     /// The results of the reputation and SPF checks in this transaction.
     checks: Option<Arc<ClientChecks>>,
-    /// The connected account through which the message of the transaction is sent.
+    /// Set if the sender address belongs to a user's account at another mail provider, through which the message is then sent.
     provider: Option<Arc<provider::ProviderSender>>,
 }
 
@@ -121,7 +121,7 @@ impl connection::Checkpoint for Checkpoint {
     }
 }
 
-/// What every SMTP session of a listener needs.
+/// The settings and services that all SMTP sessions of one listener share.
 #[derive(Clone)]
 pub struct Parts {
     /// The SMTP limits and the extensions that the listener offers.
@@ -132,7 +132,7 @@ pub struct Parts {
     pub max_hold: Duration,
     /// The limits of header sections.
     pub header: HeaderLimits,
-    /// The name of this server. `postmaster` without a domain belongs to it.
+    /// The domain name of this server, which is appended to the recipient `postmaster` if that has no domain.
     pub home: DomainName,
     /// This node's store, clock, id generator and thread pools.
     pub node: Node,
@@ -191,7 +191,7 @@ pub struct SmtpSession {
     state: Checkpoint,
     sasl: Sasl,
     body: Option<body::Body>,
-    attempt: log::Attempt,
+    attempt: log::RefusalLogState,
     /// The time at which the session noticed, in the middle of a message, that its credential was no longer valid.
     lost_login_at: Option<Tick>,
     /// In a session without a connection: the credential of the client that has asked for the message.
@@ -234,14 +234,14 @@ impl Session for SmtpSession {
             answered: None,
             body: None,
             lost_login_at: None,
-            attempt: log::Attempt::default(),
+            attempt: log::RefusalLogState::default(),
         }
     }
 
     async fn turn(&mut self, ctx: &SessionContext, input: Input) -> Result<Turn, ActorError> {
         let now = self.parts.node.clock.tick();
         let before = self.state.server.counters();
-        if matches!(input, Input::Wake) && self.has_outstayed_login(now) {
+        if matches!(input, Input::Wake) && self.is_invalid_login_grace_over(now) {
             let output = table::LOGIN_ENDED.wire().into();
             return Ok(Turn {
                 output,
@@ -272,7 +272,7 @@ impl Session for SmtpSession {
             match event {
                 SmtpEvent::BodyEnd { octets } => {
                     let ended = Instant::now();
-                    // The future of `accept` is large. Boxing it keeps the future of every other turn small.
+                    // The future of `accept` is large. Boxing it saves that memory for all the inputs that do not end a message.
                     let reply = Box::pin(self.accept(ctx.path(), None)).await?;
                     telemetry::SMTP_MESSAGES_TIME.took(ended.elapsed());
                     self.log_end(&reply, Some(octets));

@@ -12,7 +12,7 @@ use super::SmtpSession;
 
 impl SmtpSession {
     /// The mailing list to which mail for this recipient is a post, if any. The list may belong to another tenant.
-    pub(super) fn posted_to(&self, address: &EmailAddress, route: &Route) -> Option<KnownList> {
+    pub(super) fn find_addressed_list(&self, address: &EmailAddress, route: &Route) -> Option<KnownList> {
         let is_post = matches!(route, Route::List | Route::Tenant(_))
             && ListMailKind::of(address) == ListMailKind::Post;
         if !is_post {
@@ -26,7 +26,7 @@ impl SmtpSession {
         let directory = self.directory();
         let mut outcome = Ok(());
         for to in &spooled.recipients {
-            let Some(list) = self.posted_to(&to.address, &to.route) else {
+            let Some(list) = self.find_addressed_list(&to.address, &to.route) else {
                 return Ok(());
             };
             let post = ListPost {

@@ -3,7 +3,7 @@
 use message::{EmailAddress, ReversePath};
 use smtp::SmtpReply;
 
-use super::{SmtpSession, replies::still_loading};
+use super::{SmtpSession, replies::directory_loading_reply};
 
 impl SmtpSession {
     /// Loads the directory entries for an address, so that a later lookup cannot wrongly report it as unknown.
@@ -12,7 +12,7 @@ impl SmtpSession {
         directory
             .look_up_address(address)
             .await
-            .map_err(|_| still_loading())
+            .map_err(|_| directory_loading_reply())
     }
 
     /// Loads the user's account and the sender address, which together decide whether the user may send from that address.
@@ -24,7 +24,7 @@ impl SmtpSession {
         directory
             .look_up_login(&login.name)
             .await
-            .map_err(|_| still_loading())?;
+            .map_err(|_| directory_loading_reply())?;
 
         match sender {
             ReversePath::Address(address) => self.look_up(address).await,
@@ -32,8 +32,8 @@ impl SmtpSession {
         }
     }
 
-    /// Loads the account of the client's relay, before its login is assumed. A failure is ignored here: MAIL then gets a
-    /// temporary error.
+    /// If the client's IP address belongs to a configured relay, loads the account as which that relay sends. A failure is
+    /// ignored here: MAIL then gets a temporary error.
     pub(super) async fn look_up_relay(&self) {
         if let Some((_, address)) = self.parts.relay(self.state.peer.ip()) {
             drop(

@@ -19,7 +19,7 @@ use super::SmtpSession;
 
 /// What a session remembers of a transaction in order to describe a refusal.
 #[derive(Default)]
-pub(super) struct Attempt {
+pub(super) struct RefusalLogState {
     /// The last refusal since MAIL. It explains the follow-on errors that a pipelining client gets for its later commands.
     refused: Option<Box<RefusedMail>>,
     /// The message in progress, from DATA or the first BDAT until it is accepted or refused.
@@ -118,11 +118,11 @@ impl SmtpSession {
         self.log_aborted(reply);
     }
 
-    /// Ends the record of the current message, and logs the reply if it is a refusal. This happens as soon as the message is
-    /// aborted, because the client may disconnect before it gets the reply.
+    /// Stops tracking the current message, and logs the reply if it is a refusal. This happens as soon as the message is aborted,
+    /// because the client may disconnect before it gets the reply.
     pub(super) fn log_aborted(&mut self, reply: &SmtpReply) {
         if reply.is_positive() {
-            self.attempt = Attempt::default();
+            self.attempt = RefusalLogState::default();
         } else {
             self.log_refused_message(reply.wire().trim_end().to_owned());
         }
@@ -178,8 +178,8 @@ impl SmtpSession {
         self.attempt.refused = Some(Box::new(refused));
     }
 
-    /// Reports a refused MAIL or RCPT to the watch that, after a migration from another server, looks for mail that the old
-    /// server would have accepted.
+    /// Reports a refused MAIL or RCPT to the monitoring that runs after a migration from another mail server. That monitoring
+    /// looks for mail that the old server would have accepted.
     fn watch_refused_command(&self, stage: Stage, refused: &RefusedMail) {
         let Some(refusals) = &self.parts.refusals else {
             return;
@@ -204,7 +204,8 @@ impl SmtpSession {
         }
     }
 
-    /// Tells the watch after a migration that a client without a login was refused on port 25, and may have needed to log in.
+    /// Reports that a client without a login was refused on port 25, and may have needed to log in. The report goes to the
+    /// monitoring that, after a migration, looks for mail that the old server would have accepted.
     fn watch_missing_login(&self, sender: Option<&str>) {
         if let Some(refusals) = &self.parts.refusals
             && self.state.server.settings().mode == Mode::Relay
@@ -215,7 +216,8 @@ impl SmtpSession {
     }
 
     fn log_refused_message(&mut self, reason: String) {
-        // After a crash `incoming` is lost, so fall back to the state machine's transaction.
+        // A crash of the session loses the saved copy of the transaction (`incoming`), so fall back to the state machine's
+        // transaction.
         let incoming = self.attempt.incoming.take().unwrap_or_else(|| Incoming {
             id: self.message_id(),
             transaction: self.state.server.transaction().cloned(),

@@ -7,7 +7,7 @@ use directory::{DirectorySnapshot, LocalUsers, SenderRight, restrictions::SENDIN
 use message::{Domain, TenantId, Tick, address::ReversePath};
 use smtp::{SmtpReply, Xclient, reply::table};
 
-use super::{Parts, SmtpSession, replies::still_loading};
+use super::{Parts, SmtpSession, replies::directory_loading_reply};
 
 /// How long a client whose credential has become invalid may take to finish its message, and to receive the refusal.
 pub(super) const MESSAGE_GRACE: Duration = Duration::from_secs(4);
@@ -56,14 +56,14 @@ impl SmtpSession {
     async fn login_at_proxy(&self, name: &str) -> Result<Login, SmtpReply> {
         let logins = &self.parts.logins;
         let name = LoginName::new(name, logins.default_domain.as_ref());
-        // Boxed, so that the lookups do not enlarge the future of every turn.
+        // The future is boxed, so that this rare lookup does not enlarge the future that handles every input of the session.
         let name = Box::pin(logins.directory.resolve_login_name(name)).await;
-        let name = name.map_err(|_| still_loading())?;
+        let name = name.map_err(|_| directory_loading_reply())?;
         logins
             .directory
             .look_up_login(name.key())
             .await
-            .map_err(|_| still_loading())?;
+            .map_err(|_| directory_loading_reply())?;
 
         let found = name.address().and_then(|address| self.directory().login(address));
         let (account, _) = found.ok_or(table::AUTH_FAILED)?;
@@ -95,7 +95,7 @@ impl SmtpSession {
 
     /// Whether the client is still sending a message, although its credential became invalid at least [`MESSAGE_GRACE`] ago. The
     /// directory wakes such a session every few seconds, so that this is checked even without input.
-    pub(super) fn has_outstayed_login(&mut self, now: Tick) -> bool {
+    pub(super) fn is_invalid_login_grace_over(&mut self, now: Tick) -> bool {
         if self.state.server.is_between_commands() || !self.has_lost_login() {
             return false;
         }
@@ -138,8 +138,8 @@ impl SmtpSession {
         let directory = self.directory();
         let is_local_user = self.parts.local_user.is_some();
         match reverse_path {
-            // Only the store knows who owns a masked address, so `is_foreign_mask` checks that at MAIL and at the end of the
-            // message.
+            // The directory does not know who owns a masked address; only the store does. So the ownership is checked separately,
+            // by `is_foreign_mask`, at MAIL and at the end of the message.
             ReversePath::Address(address) if directory.tenant_of_mask(address).is_some() => {
                 directory.inbox(login.account).is_some()
             }

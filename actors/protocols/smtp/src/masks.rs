@@ -30,7 +30,7 @@ use store::{
 pub use self::answered::{AnsweredMail, mask_of_draft};
 use super::{
     SmtpSession,
-    replies::{blob_error_reply, still_loading, unreadable_reply},
+    replies::{blob_error_reply, directory_loading_reply, unreadable_reply},
 };
 
 /// What the header of a submitted message says about its authors and its conversation.
@@ -54,14 +54,15 @@ struct ChosenMask {
 pub(super) struct MaskedMail {
     pub(super) mask: EmailAddress,
     owner: AccountId,
-    /// The conversation as it was before the rewriting, because the mail client's copy in Sent has the original Message-ID.
+    /// The values that identify the message's conversation, from before the header was rewritten. They are kept because the mail
+    /// client's copy in Sent has the original Message-ID.
     conversation: Conversation,
     /// The header section after the rewriting, as recipients will see it.
     pub(super) header: Vec<u8>,
 }
 
 /// Everything that is needed to rewrite one message for a masked address.
-struct Rewriting {
+struct MaskRewrite {
     masking: Masking,
     tenant: TenantId,
     chosen: ChosenMask,
@@ -85,7 +86,7 @@ impl Authorship {
     }
 }
 
-impl Rewriting {
+impl MaskRewrite {
     /// Returns the message with the real addresses hidden, and the details to record about it. Blocks on store reads.
     fn apply(self, store: &Store, text: &[u8]) -> Result<(Vec<u8>, MaskedMail), SmtpReply> {
         let ChosenMask {
@@ -94,8 +95,8 @@ impl Rewriting {
             originals,
         } = self.chosen;
 
-        // An outsider can put guesses of the real address into a message to the mask, and then see which guess is missing from
-        // the quote or from a reply to all. A reply that would confirm such a guess is refused.
+        // An outsider can send a message to the masked address that contains guesses of the owner's real address. The server
+        // would remove a correct guess from the quote or the recipients of a reply, and so confirm it. Such a reply is refused.
         let answers_guess = Conversation::of(text)
             .with_parts(text)
             .answers_guess(
@@ -105,10 +106,10 @@ impl Rewriting {
                 &self.recipients,
                 &originals,
             )
-            .map_err(lookup_failed)?;
+            .map_err(lookup_failure_reply)?;
         let may_confirm = answers_guess && (self.recipients.len() > 1 || self.masking.is_repeated_in(text));
-        // Also look for the real address in the quote, because a mail client may decode a guess that was not recognised at
-        // delivery.
+        // Also refuse a reply that quotes the real address. An outsider may have encoded a guess of that address so that it was
+        // not recognised at delivery, and the mail client may have decoded it.
         if may_confirm || (!originals.is_empty() && self.masking.is_quoted_in(text)) {
             return Err(masking_refusal(
                 "The message that you answer names one of your addresses beside the masked one. Hiding that address \
@@ -120,7 +121,7 @@ impl Rewriting {
         let masked = self
             .masking
             .message_within(text, self.max_bytes)
-            .map_err(cannot_mask)?;
+            .map_err(masking_failure_reply)?;
         let conversation = Conversation::of(text);
         let fields = split_header(&masked).take_while(|field| !field.starts_with(b"\r\n"));
         let header = fields.flatten().copied().collect();
@@ -173,7 +174,7 @@ impl SmtpSession {
         }
         // Wait until the tenant is loaded, because an alias that is not loaded yet would not be hidden in the text.
         if !self.is_tenant_loaded() {
-            return Err(still_loading());
+            return Err(directory_loading_reply());
         }
         if self.state.provider.is_some() {
             return Err(masking_refusal(
@@ -186,11 +187,11 @@ impl SmtpSession {
         let address = chosen.address.clone();
         let owner = chosen.owner;
         let masking = node.try_read(move |store| directory.masking_in(store, &address, &[account, owner]));
-        let masking = masking.await.map_err(lookup_failed)?;
+        let masking = masking.await.map_err(lookup_failure_reply)?;
 
         let text = self.read_whole_text(blob).await?;
         let limit = usize::try_from(self.state.server.settings().max_message_size).unwrap_or(usize::MAX);
-        let rewriting = Rewriting {
+        let rewriting = MaskRewrite {
             // Hide From and Sender too: they may be addresses at which the account receives no mail, and so not among its known
             // addresses.
             masking: masking.hiding(&authorship.authors),
@@ -252,7 +253,12 @@ impl SmtpSession {
             }
             Ok::<_, Problem>(saves)
         };
-        let saves = self.parts.node.try_read(read).await.map_err(lookup_failed)?;
+        let saves = self
+            .parts
+            .node
+            .try_read(read)
+            .await
+            .map_err(lookup_failure_reply)?;
         Ok(saves.into_iter().map(Command::Save).collect())
     }
 
@@ -291,7 +297,7 @@ fn masking_refusal(reason: &str) -> SmtpReply {
     SmtpReply::new("554 5.6.0", reason)
 }
 
-fn cannot_mask(error: MaskingError) -> SmtpReply {
+fn masking_failure_reply(error: MaskingError) -> SmtpReply {
     let codes = match error {
         MaskingError::TooLarge => "552 5.3.4",
         _ => "554 5.6.0",
@@ -302,7 +308,7 @@ fn cannot_mask(error: MaskingError) -> SmtpReply {
     )
 }
 
-pub(super) fn lookup_failed(error: Problem) -> SmtpReply {
+pub(super) fn lookup_failure_reply(error: Problem) -> SmtpReply {
     let Problem { message, .. } = error;
     tracing::warn!(target: "angarium::smtp", error = message, "cannot look up a masked address");
     table::LOCAL_ERROR

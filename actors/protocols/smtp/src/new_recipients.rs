@@ -23,7 +23,7 @@ use super::SmtpSession;
 
 /// The most recipients of one message that can be held. Each needs a command in the batch, which must also have room for the
 /// message itself and for the caller's extra commands.
-pub(super) const MAX_HELD: usize = MAX_BATCH - 16;
+pub(super) const MAX_HELD_RECIPIENTS: usize = MAX_BATCH - 16;
 
 impl SmtpSession {
     /// Counts the recipients that the account has never written to. Returns the commands that hold the recipients above the daily
@@ -47,7 +47,7 @@ impl SmtpSession {
         if held.is_empty() {
             return Ok(Vec::new());
         }
-        if held.len() > MAX_HELD {
+        if held.len() > MAX_HELD_RECIPIENTS {
             return Err(SmtpReply::new(
                 "452 4.5.3",
                 "Too many new recipients in one message",
@@ -67,7 +67,7 @@ impl SmtpSession {
             ReasonKind::RateLimit,
             format!("{name} has written to more than {most} new recipients in a day"),
         );
-        let mut commands = hold_commands(spooled, held, &reason, actor);
+        let mut commands = build_hold_commands(spooled, held, &reason, actor);
         let mark = directory::suspects::mark(spooled.tenant, login.account, spooled.arrival.at);
         commands.push(mark.or(Err(table::LOCAL_ERROR))?);
         Ok(commands)
@@ -99,7 +99,7 @@ impl SmtpSession {
 }
 
 /// Builds the commands that put recipients on hold in the same batch that accepts their message.
-pub(super) fn hold_commands(
+pub(super) fn build_hold_commands(
     spooled: &Spooled,
     recipients: Vec<RecipientNumber>,
     reason: &Reason,

@@ -34,7 +34,7 @@ impl SmtpSession {
     }
 
     /// Counts recipients on other servers against the daily sending limits of the account and its tenant.
-    pub(super) fn count_sent(
+    pub(super) fn count_remote_recipients(
         &self,
         login: &Login,
         tenant: TenantId,

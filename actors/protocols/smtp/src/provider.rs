@@ -10,7 +10,7 @@ use store::{engine::StoreError, record::fetching::SourceState, store::Store};
 
 use super::SmtpSession;
 
-/// The connected account that is the sender of a transaction.
+/// The user's account at another mail provider, whose address is the sender of the current transaction.
 #[derive(Debug)]
 pub(super) struct ProviderSender {
     address: EmailAddress,
@@ -39,7 +39,8 @@ impl SmtpSession {
         };
         let source = match Box::pin(self.parts.node.try_read(read)).await {
             Ok((Some(source), _)) => source,
-            // Refuse even if sender addresses are not checked otherwise, because this address may only send through its provider.
+            // Refuse the sender even if this listener does not otherwise check sender addresses, because an address at another
+            // mail provider may be used only through that provider.
             Ok((None, true)) => {
                 let text = format!("Cannot send from this address: {SENDING_TURNED_OFF}");
                 return Err(SmtpReply::new("550 5.7.1", &text));
@@ -64,7 +65,7 @@ impl SmtpSession {
         Ok(())
     }
 
-    /// Whether the current message goes through the provider of `address`.
+    /// Whether `address` is the user's address at another mail provider, through which the current message is sent.
     pub(super) fn is_provider_address(&self, address: &EmailAddress) -> bool {
         let provider = self.state.provider.as_ref();
         provider.is_some_and(|provider| provider.address.lookup_key() == address.lookup_key())

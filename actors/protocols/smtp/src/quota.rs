@@ -167,7 +167,8 @@ pub(super) fn sending_refusal(error: &Rejected) -> Option<SmtpReply> {
     Some(SmtpReply::new(codes, &format!("Not sent, {error}")))
 }
 
-/// Whether `more` fits into the quota of the tenant, and of at least one of the accounts in `checked`. Blocks on store reads.
+/// Whether the additional usage `more` fits into the tenant's quota, and into the quota of at least one of the accounts in
+/// `checked`. Blocks on store reads.
 fn read_quota_state(
     view: &View,
     tenant: TenantId,

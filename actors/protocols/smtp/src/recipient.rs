@@ -45,8 +45,8 @@ impl SmtpSession {
         self.count_recipient()?;
         let mut address = self.address(named).ok_or(table::BAD_RECIPIENT)?;
 
-        // After a sender verification probe, DATA will be refused. Defer further recipients, so that this refusal does not affect
-        // them.
+        // This transaction is a sender verification probe (a RCPT that only tests one of our SRS addresses), so its DATA will be
+        // refused. Defer further recipients, so that this refusal does not affect them.
         if self.state.is_sender_probe {
             return Err(table::OTHER_TENANT);
         }
@@ -127,7 +127,7 @@ impl SmtpSession {
         let screening_tenant = tenant.or(forwarding_tenant).unwrap_or(DEFAULT_TENANT);
         self.screen_recipient(screening_tenant, &address).await?;
 
-        let routes = self.with_return_paths(routes)?;
+        let routes = self.add_verp_return_paths(routes)?;
         let addressees = self.state.addressees + routes.len();
         if addressees > MAX_RECIPIENTS {
             return Err(table::TOO_MANY_RECIPIENTS);
@@ -140,7 +140,7 @@ impl SmtpSession {
             && let Some(tenant) = tenant
             && remote_count > 0
         {
-            self.count_sent(login, tenant, remote_count as u32)?;
+            self.count_remote_recipients(login, tenant, remote_count as u32)?;
         }
 
         // Update the transaction last, so that a refused recipient changes neither the count nor the tenant.
@@ -184,8 +184,8 @@ impl SmtpSession {
     /// Looks up a recipient in the directory. Before a permanent refusal, the node catches up with its cluster and looks again,
     /// because another node may just have created the address.
     async fn resolve(&self, address: &EmailAddress, may_relay: bool) -> Result<Resolution, SmtpReply> {
-        // Mail from a connected account goes through its provider even to local recipients, because only the provider can vouch
-        // for the sender.
+        // If the sender address is at another mail provider, the message goes through that provider even to local recipients,
+        // because only the provider can vouch for the sender.
         if self.state.provider.is_some() {
             return Ok(Resolution::Foreign);
         }
@@ -194,7 +194,7 @@ impl SmtpSession {
         let directory = &self.parts.logins.directory;
         if let Some(tenant) = self.directory().tenant_of_mask(address) {
             let found = Box::pin(directory.resolve_mask(&self.parts.node, tenant, address));
-            return found.await.map_err(super::masks::lookup_failed);
+            return found.await.map_err(super::masks::lookup_failure_reply);
         }
 
         match directory.resolve(address) {
@@ -227,9 +227,9 @@ impl SmtpSession {
         }
     }
 
-    /// The address of root, if it [replaces this recipient](directory::DirectorySnapshot::root_instead_of) for this client. For
-    /// untrusted clients, root in the default domain is an ordinary address, except that bounces of root's mail never go to a
-    /// catch-all.
+    /// Returns the address of root if mail for this recipient [goes to root
+    /// instead](directory::DirectorySnapshot::root_instead_of). For untrusted clients, root in the default domain is an ordinary
+    /// address, except that bounces of root's mail never go to a catch-all.
     fn root_instead_of(&self, recipient: &EmailAddress) -> Option<EmailAddress> {
         let directory = self.directory();
         let root = directory.root_instead_of(recipient)?;
@@ -282,7 +282,7 @@ impl SmtpSession {
         for (address, route) in &mut routes {
             if let Route::Local(account) = *route {
                 *route = Route::Tenant(tenant);
-                // The sender's tenant must not learn who is behind a mask.
+                // Keep a masked address as it is, because the sender's tenant must not learn which account is behind it.
                 if let Some(own) = directory.address(account)
                     && directory.tenant_of_mask(address).is_none()
                 {
@@ -318,7 +318,7 @@ impl SmtpSession {
     }
 
     /// If the client has asked for XVERP, gives each recipient on another server its own return path.
-    fn with_return_paths(&self, mut routes: Routes) -> Result<Routes, SmtpReply> {
+    fn add_verp_return_paths(&self, mut routes: Routes) -> Result<Routes, SmtpReply> {
         let Some(mail) = self.mail() else {
             return Ok(routes);
         };
@@ -368,8 +368,8 @@ impl SmtpSession {
         let directory = self.directory();
         let tenant = directory.tenants().get(&self.tenant());
         let tenant = tenant.map_or("", |tenant| &tenant.name);
-        // Routes that depend on MX records, or on the author of mail without a return path, can be decided only by the queue. If
-        // such routes are configured, consider only the specific route.
+        // Only the queue can choose among routes that depend on MX records, or on the author of mail without a return path. If
+        // such routes are configured, check only a route that applies regardless of them (`specific_route`).
         let is_undecided =
             config.routes_by_mx() || (*sender == ReversePath::Null && config.routes_by_sender());
         let route = if is_undecided {

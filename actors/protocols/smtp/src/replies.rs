@@ -14,7 +14,7 @@ pub(super) fn blob_error_reply(error: BlobError) -> SmtpReply {
 }
 
 /// The reply while the directory has not yet loaded the accounts that a decision needs.
-pub(super) fn still_loading() -> SmtpReply {
+pub(super) fn directory_loading_reply() -> SmtpReply {
     SmtpReply::new(
         "451 4.3.0",
         "The accounts are still being loaded, try again later",

@@ -40,7 +40,8 @@ impl SmtpSession {
         } else if !self.credential_allows(sender) {
             "This password or token may not send from this address"
         } else if self.state.server.settings().mode != Mode::Submission {
-            // The restriction could be evaded on other ports, because only submission checks From and Sender.
+            // A credential that is limited to certain sender addresses could evade that limit on other ports, because only
+            // submission checks From and Sender.
             "A restricted password sends only on a port for submission"
         } else {
             return Ok(());

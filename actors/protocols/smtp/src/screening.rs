@@ -9,7 +9,7 @@ use sender_checks::{ExaminedMail, Findings, Screener};
 use smtp::{SmtpReply, reply::table};
 use spam_signals::Examiner;
 
-use super::{SmtpSession, replies::still_loading};
+use super::{SmtpSession, replies::directory_loading_reply};
 
 impl SmtpSession {
     /// The checks for untrusted senders, or `None` if this client is trusted or logged in.
@@ -104,7 +104,7 @@ impl SmtpSession {
                 directory: &directory,
             };
             if !Box::pin(screener.add_known_signals(checks, mail, &mut findings)).await {
-                return Err(still_loading());
+                return Err(directory_loading_reply());
             }
         }
         Ok(findings)

@@ -29,8 +29,8 @@ pub(super) struct TextFilter {
     gauge: HeaderGauge,
     converter: Option<EncodingConverter>,
     completion: Option<SubmissionCompleter>,
-    /// Finds the MIME parts of a submitted message, in bounded memory, to detect a draft whose attachments were replaced by a
-    /// note.
+    /// Scans the MIME structure of a submitted message, in bounded memory. This detects a draft that the web app has saved with a
+    /// placeholder in place of its attachments, which must not be sent.
     parts: Option<Box<StructureScanner>>,
 }
 
@@ -97,14 +97,15 @@ impl TextFilter {
         }
 
         if let Some(completion) = &mut self.completion {
-            // If the message has no body, the completer releases its header only now.
+            // The filter that adds missing header fields holds the header back until the header ends. In a message without a
+            // body, that is only now.
             let mut header = Vec::new();
             claims = completion
                 .finish(&mut header)
                 .map_err(submission_failure_reply)?
                 .or(claims);
             if draft_outline::has_field(&header) {
-                return Err(outline_refused());
+                return Err(missing_attachments_reply());
             }
             rest.append(&mut header);
         }
@@ -114,7 +115,7 @@ impl TextFilter {
             .take()
             .is_some_and(|parts| draft_outline::has_note(&parts.finish()))
         {
-            return Err(outline_refused());
+            return Err(missing_attachments_reply());
         }
         Ok((rest.into(), claims, verdict))
     }
@@ -128,9 +129,10 @@ impl TextFilter {
             .feed(&bytes, &mut completed)
             .map_err(submission_failure_reply)?;
 
-        // The completer releases the whole header at once, in the same call that returns the claims.
+        // The filter that adds missing header fields returns the whole header at once, together with `claims` (the addresses in
+        // From and Sender). So `completed` can be searched for the field that marks a draft without its attachments.
         if claims.is_some() && draft_outline::has_field(&completed) {
-            return Err(outline_refused());
+            return Err(missing_attachments_reply());
         }
         if let Some(parts) = &mut self.parts {
             parts.feed(&completed);
@@ -139,7 +141,7 @@ impl TextFilter {
     }
 }
 
-fn outline_refused() -> SmtpReply {
+fn missing_attachments_reply() -> SmtpReply {
     let text = "This draft lacks its attachments. Open it in the web app, and send or close it there";
     SmtpReply::new("554 5.6.0", text)
 }
@@ -162,13 +164,13 @@ fn conversion_failure_reply(fault: ConversionFault) -> SmtpReply {
 }
 
 /// The reply to a message with a From or Sender that is not an address of the account.
-pub(super) fn forged_author() -> SmtpReply {
+pub(super) fn forged_author_reply() -> SmtpReply {
     let text = "This account may not write as the address in From or Sender";
     SmtpReply::new("550 5.7.1", text)
 }
 
 /// The reply to a message with a From or Sender that the restriction of the client's credential does not list.
-pub(super) fn unlisted_author() -> SmtpReply {
+pub(super) fn unlisted_author_reply() -> SmtpReply {
     let text = "This password or token may not write as the address in From or Sender";
     SmtpReply::new("550 5.7.1", text)
 }

@@ -28,7 +28,7 @@ use crate::{
 const MAX_URLS: u32 = 256;
 
 /// The next element that the parser of APPEND expects.
-enum Next {
+enum NextAppendElement {
     /// The optional flags and date with which a message begins.
     Message,
     /// A part of CATENATE: either `URL` or `TEXT`.
@@ -41,7 +41,7 @@ enum Next {
 }
 
 /// If `text` is an APPEND or REPLACE command that is complete up to its mailbox name, returns the text after that name.
-pub(crate) fn after_mailbox(text: &[u8]) -> Option<&[u8]> {
+pub(crate) fn arguments_after_mailbox(text: &[u8]) -> Option<&[u8]> {
     let mut args = Parser::new(text);
     args.tag().ok()?;
     if !args.accept(" APPEND") {
@@ -77,8 +77,8 @@ pub(super) async fn replace(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) 
         .resolve_to_uids(&SequenceSet::Ranges(vec![[number; 2]]))?
         .last();
 
-    // In a turn that is repeated after a crash, this command itself may already have removed the message, so trust the client's
-    // UID.
+    // If REPLACE is being run again after a crash of the session, its first attempt may already have removed the message. So
+    // trust the client's UID even if the mailbox no longer has it.
     let uid = uid.or(number.filter(|_| cx.by_uid && cx.session.has_crashed));
     begin(cx, args, Some((mailbox, uid.ok_or(no("no such message"))?))).await
 }
@@ -107,7 +107,7 @@ async fn begin(
         is_binary: false,
         failure: None,
     };
-    run_to_next_literal(cx, args, Box::new(appending), Next::Message).await
+    run_to_next_literal(cx, args, Box::new(appending), NextAppendElement::Message).await
 }
 
 /// Uploads a piece of a message literal. A failure is remembered, and reported after the literal.
@@ -133,7 +133,7 @@ pub(crate) async fn after_literal(
     if appending.is_utf8 {
         args.require(")")?;
     }
-    run_to_next_literal(cx, args, appending, Next::AfterPart).await
+    run_to_next_literal(cx, args, appending, NextAppendElement::AfterPart).await
 }
 
 /// Runs the command up to its next literal, or to its end.
@@ -141,22 +141,22 @@ async fn run_to_next_literal(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
     mut appending: Box<Appending>,
-    mut next: Next,
+    mut next: NextAppendElement,
 ) -> Completion {
     loop {
         next = match next {
-            Next::Message => begin_message(cx, args, &mut appending)?,
-            Next::Part => catenate(cx, args, &mut appending).await?,
-            Next::AfterPart if appending.is_catenated && !args.accept(")") => {
+            NextAppendElement::Message => begin_message(cx, args, &mut appending)?,
+            NextAppendElement::Part => catenate(cx, args, &mut appending).await?,
+            NextAppendElement::AfterPart if appending.is_catenated && !args.accept(")") => {
                 args.space()?;
-                Next::Part
+                NextAppendElement::Part
             }
-            Next::AfterPart => end_message(cx, args, &appending).await?,
-            Next::Literal => {
+            NextAppendElement::AfterPart => end_message(cx, args, &appending).await?,
+            NextAppendElement::Literal => {
                 cx.session.expecting = Expecting::RestOfAppend(appending);
                 return COMPLETED;
             }
-            Next::End => return commit(cx, &appending).await,
+            NextAppendElement::End => return commit(cx, &appending).await,
         };
     }
 }
@@ -165,7 +165,7 @@ fn begin_message(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
     appending: &mut Appending,
-) -> Result<Next> {
+) -> Result<NextAppendElement> {
     let flags = if args.is_at(" (") {
         flags::parse(args.space()?)?
     } else {
@@ -184,7 +184,7 @@ fn begin_message(
     if appending.is_catenated {
         appending.repair = Arc::new(Mutex::new(MessageRepair::for_binary()));
         cx.backend.begin_upload(0, flags, date)?;
-        return Ok(Next::Part);
+        return Ok(NextAppendElement::Part);
     }
 
     let literal = parse_literal_announcement(cx, args, appending)?;
@@ -220,12 +220,12 @@ fn parse_literal_announcement(
     })
 }
 
-fn request_literal(cx: &mut CommandContext<'_>, literal: Literal) -> Next {
+fn request_literal(cx: &mut CommandContext<'_>, literal: Literal) -> NextAppendElement {
     if literal.is_synchronizing {
         put!(cx.out, "+ ready\r\n");
     }
     cx.session.reader.stream(literal.size);
-    Next::Literal
+    NextAppendElement::Literal
 }
 
 fn add_to_message_size(cx: &CommandContext<'_>, appending: &mut Appending, size: u64) -> Result<()> {
@@ -241,7 +241,7 @@ async fn catenate(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
     appending: &mut Appending,
-) -> Result<Next> {
+) -> Result<NextAppendElement> {
     if args.accept("TEXT ") || args.is_at("UTF8 (") {
         let literal = parse_literal_announcement(cx, args, appending)?;
         return Ok(request_literal(cx, literal));
@@ -251,10 +251,10 @@ async fn catenate(
     }
     let url = args.astring()?;
 
-    // A turn that is repeated after a crash only looks up the outcome of the command. Do not read the URL, whose message REPLACE
-    // may already have removed.
+    // If the command is being run again after a crash of the session, only its outcome is looked up. Do not read the URL, because
+    // REPLACE may already have removed the message that it names.
     if cx.session.has_crashed {
-        return Ok(Next::AfterPart);
+        return Ok(NextAppendElement::AfterPart);
     }
 
     // Limit the data that URLs copy, so that a short command cannot make the server write more than a large message would.
@@ -272,13 +272,14 @@ async fn catenate(
     while let Some(bytes) = source.read(cx.backend)? {
         upload(cx, appending, Some(&bytes)).await?;
     }
-    Ok(Next::AfterPart)
+    Ok(NextAppendElement::AfterPart)
 }
 
-/// Repairs the next bytes of the message, and passes them to the backend. `None` marks the end of the message.
+/// Repairs the line ends in the next bytes of the message, and passes those bytes to the backend. `None` marks the end of the
+/// message.
 async fn upload(cx: &mut CommandContext<'_>, appending: &Appending, bytes: Option<&[u8]>) -> Result<()> {
-    // After a crash, the repair filter has already seen these bytes. The message is either committed or lost, and the backend
-    // knows which.
+    // If this input is repeated after a crash of the session, the filter for line ends has already seen these bytes, so skip
+    // them. The message is either committed or lost, and the backend knows which.
     if cx.session.has_crashed {
         return Ok(());
     }
@@ -305,17 +306,21 @@ async fn upload(cx: &mut CommandContext<'_>, appending: &Appending, bytes: Optio
     cx.backend.upload(&repaired).await
 }
 
-async fn end_message(cx: &mut CommandContext<'_>, args: &Parser<'_>, appending: &Appending) -> Result<Next> {
+async fn end_message(
+    cx: &mut CommandContext<'_>,
+    args: &Parser<'_>,
+    appending: &Appending,
+) -> Result<NextAppendElement> {
     if appending.size == 0 && !cx.session.has_crashed {
         return Err(no("the message is empty"));
     }
     upload(cx, appending, None).await?;
 
     if args.end().is_err() && appending.replaced.is_none() {
-        return Ok(Next::Message);
+        return Ok(NextAppendElement::Message);
     }
     args.end()?;
-    Ok(Next::End)
+    Ok(NextAppendElement::End)
 }
 
 async fn commit(cx: &mut CommandContext<'_>, appending: &Appending) -> Completion {

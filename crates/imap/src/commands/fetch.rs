@@ -83,7 +83,8 @@ pub(super) async fn fetch(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) ->
         }
     }
 
-    // Note the flags that these replies report, so that they are not reported again at the end of the command.
+    // Remember which messages' flags these FETCH replies report, so that the flags are not reported again at the end of the
+    // command.
     let reports_flags = cx.flag_items(false).iter().all(|item| items.contains(item));
     let replies = cx.fetch_replies(&view, uids, FetchItem::ordered(items))?;
     cx.session.require_selected()?.known_flags = if reports_flags {

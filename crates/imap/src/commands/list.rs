@@ -13,7 +13,7 @@ use crate::{
     string::untagged,
 };
 
-/// How many mailbox names LIST matches and writes in one turn of the session.
+/// How many mailbox names LIST matches and writes before it pauses, so that the output can be sent.
 const NAMES_PER_TURN: usize = 128;
 
 pub(super) fn list(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, command: ListCommand) -> Completion {

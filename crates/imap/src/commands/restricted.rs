@@ -8,7 +8,7 @@ use crate::{
     failure::{Result, no},
 };
 
-/// These commands touch no mailbox.
+/// The commands that touch no mailbox. A login with a restricted credential may use them.
 const ABOUT_CONNECTION: [&str; 10] = [
     "AUTHENTICATE",
     "CAPABILITY",
@@ -22,7 +22,8 @@ const ABOUT_CONNECTION: [&str; 10] = [
     "STARTTLS",
 ];
 
-/// These commands name mailboxes, and check the rights in each.
+/// The commands that name mailboxes. A login with a restricted credential may use them, because they check its rights in each
+/// mailbox.
 const ABOUT_MAILBOXES: [&str; 12] = [
     "APPEND",
     "EXAMINE",
@@ -38,7 +39,8 @@ const ABOUT_MAILBOXES: [&str; 12] = [
     "XLIST",
 ];
 
-/// These commands work in the selected mailbox, and check the rights there and in a destination.
+/// The commands that work in the selected mailbox. A login with a restricted credential may use them, because they check its
+/// rights there and in any destination mailbox.
 const ABOUT_MESSAGES: [&str; 13] = [
     "CHECK", "CLOSE", "COPY", "EXPUNGE", "FETCH", "IDLE", "MOVE", "REPLACE", "SEARCH", "SORT", "STORE",
     "THREAD", "UNSELECT",

@@ -27,11 +27,11 @@ pub(super) fn search(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comp
         None
     };
     let charset = charset.as_deref().unwrap_or(b"UTF-8");
-    begin_returning(cx, args, charset, Results::Numbers, options)
+    begin_search_with_return_options(cx, args, charset, Results::Numbers, options)
 }
 
 /// Like [`begin`], for a command that may save its result as `$` with `RETURN (SAVE)`.
-pub(super) fn begin_returning(
+pub(super) fn begin_search_with_return_options(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
     charset: &[u8],
@@ -44,7 +44,7 @@ pub(super) fn begin_returning(
         begin(cx, args, charset, results, options)
     };
 
-    // Clear the saved result now, so that it is empty if the search fails with NO, in this turn or a later one. RFC 5182 §2.1
+    // Clear the saved search result (`$`) now, so that it is empty if the search fails with NO, at once or later. RFC 5182 §2.1
     if options.is_some_and(|options| options.save) && !matches!(completion, Err(ImapError::Bad(_))) {
         cx.session.require_selected()?.saved = Arc::default();
     }

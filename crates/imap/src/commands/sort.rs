@@ -35,5 +35,5 @@ pub(super) fn sort(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comple
         Ok(())
     })?;
     let charset = args.require(") ")?.astring()?;
-    search::begin_returning(cx, args, &charset, Results::Sorted(keys, Vec::new()), options)
+    search::begin_search_with_return_options(cx, args, &charset, Results::Sorted(keys, Vec::new()), options)
 }

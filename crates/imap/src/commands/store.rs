@@ -102,7 +102,8 @@ async fn commit(
         FlagChange::Replace(_) if permitted_flags(&flags::all(&[]), rights)? == flags::all(&[]) => {
             (change.clone(), None)
         }
-        // Flags that the user may not change must stay, so this takes two steps: add, then remove the others.
+        // Replacing the flags must keep those that the user may not change. So it takes two steps: add the given flags, and then
+        // remove the other flags that the user may change.
         FlagChange::Replace(flags) => {
             let others = permitted_flags(&flags::all(view.keywords.all()), rights)?.without(flags);
             let added = flags::allowed(flags, rights);

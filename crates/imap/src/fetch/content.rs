@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// How many bytes of a header are searched for selected fields.
-const MAX_SELECTED_HEADER: u64 = 1 << 20;
+const MAX_SEARCHED_HEADER_BYTES: u64 = 1 << 20;
 
 /// A message that is being read.
 #[derive(Clone, Debug)]
@@ -27,7 +27,7 @@ pub struct OpenMessage {
     size: u64,
     summary: Option<Bytes>,
     pub(crate) content: Option<Arc<dyn MessageContent>>,
-    /// The bytes that were read of the message. Callers use it to limit the work of one turn.
+    /// How many bytes of the message have been read so far. Callers use this count to pause a long command.
     pub octets_read: u64,
 }
 
@@ -60,7 +60,8 @@ impl OpenMessage {
         Ok(Some(bytes))
     }
 
-    /// The message's summary. If the store has none in the current format, the summary is computed by scanning the message.
+    /// The message's summary: its ENVELOPE, BODYSTRUCTURE, main header fields and the positions of its parts. If the store has
+    /// none in the current format, the summary is computed by scanning the message.
     pub(crate) fn summary(&mut self, backend: &dyn MessageSource) -> Result<Summary<'_>> {
         if self.summary.is_none() {
             self.summary = backend.summaries(self.mailbox, &[self.uid])?.pop().flatten();
@@ -119,7 +120,7 @@ impl OpenMessage {
         text: SectionText,
     ) -> Result<Vec<u8>> {
         let range = self.range(backend, part, text)?;
-        self.beginning(backend, range, MAX_SELECTED_HEADER)
+        self.beginning(backend, range, MAX_SEARCHED_HEADER_BYTES)
     }
 
     /// The preview of the message: a short excerpt of its text. RFC 8970

@@ -20,7 +20,7 @@ use crate::{
 /// The characters that are percent-encoded when a URL is echoed in the response code BADURL.
 const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b']');
 /// The most bytes of a URL that are echoed in the response code BADURL.
-const MAX_ECHOED_URL: usize = 2048;
+const MAX_ECHOED_URL_BYTES: usize = 2048;
 
 /// A parsed IMAP URL, which names a message on this server or a section of that message.
 #[derive(Debug)]
@@ -47,7 +47,8 @@ impl UrlReader {
     /// FETCH, this does not set `\Seen`.
     pub(crate) fn open(namespace: Namespace<'_>, selected: Option<MailboxRef>, url: &[u8]) -> Result<Self> {
         let refusal = |reason: &str| {
-            let repeated = percent_encode(url.get(..MAX_ECHOED_URL).unwrap_or(url), ESCAPED).to_string();
+            let repeated =
+                percent_encode(url.get(..MAX_ECHOED_URL_BYTES).unwrap_or(url), ESCAPED).to_string();
             let repeated = if url.is_empty() { "\"\"" } else { &repeated };
             no(format!("[BADURL {repeated}] {reason}"))
         };

@@ -104,7 +104,8 @@ impl Criteria {
         Ok(criteria)
     }
 
-    /// Adds the operators that are complete after a key, and reads up to the next key.
+    /// After a complete search key, appends the operators whose operands are now complete, and reads the input up to the next
+    /// key.
     fn close_operators(&mut self, args: &mut Parser<'_>, open: &mut Vec<PendingOperator>) -> Result<()> {
         while let Some(innermost) = open.pop() {
             match innermost {
@@ -204,13 +205,17 @@ impl Criteria {
     }
 }
 
-/// Ranges of UIDs that cover a set of messages, gaps included. Unlike the exact UIDs, they take no more memory than the command
-/// itself.
+/// Converts a set of messages into ranges of UIDs, which may also include UIDs without a message. The exact UIDs could need far
+/// more ranges than the command itself has.
 fn covering_uids(set: &SequenceSet, by_uid: bool, selected: &SelectedMailbox) -> Arc<NumberSet> {
     match set {
         SequenceSet::Saved => Arc::clone(&selected.saved),
         _ if by_uid => Arc::new(set.numbers(selected.uids.last().unwrap_or(0))),
-        _ => Arc::new(selected.uids.spanning(&set.numbers(selected.uids.len()))),
+        _ => Arc::new(
+            selected
+                .uids
+                .ranges_spanning_positions(&set.numbers(selected.uids.len())),
+        ),
     }
 }
 

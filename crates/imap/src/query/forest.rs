@@ -4,14 +4,14 @@
 
 use std::{collections::HashMap, fmt::Write};
 
-/// The budget of steps for detecting loops of references: this initial amount, plus [`LOOP_STEPS_PER_LINK`] for each link. A link
+/// The budget of steps for detecting loops of references: this initial amount, plus [`LOOP_CHECK_STEPS_PER_LINK`] for each link. A link
 /// whose check would exceed the budget is not made. Only malicious mail comes near the limit.
-const LOOP_STEPS: usize = 1 << 24;
-const LOOP_STEPS_PER_LINK: usize = 16;
+const INITIAL_LOOP_CHECK_STEPS: usize = 1 << 24;
+const LOOP_CHECK_STEPS_PER_LINK: usize = 16;
 
 /// The properties of a message that threading needs. Subjects and Message-IDs are stored as hashes.
 #[derive(Debug, Clone)]
-pub(crate) struct Member {
+pub(crate) struct ThreadedMessage {
     /// The message's sequence number or UID, as it is sent in the reply.
     pub(super) number: u32,
     pub(super) date: i64,
@@ -26,14 +26,14 @@ pub(crate) struct Member {
 /// The threads of a set of messages. A node is an index into `messages`. Higher numbers are dummy nodes, which stand for missing
 /// messages.
 pub(super) struct Forest<'a> {
-    messages: &'a [Member],
+    messages: &'a [ThreadedMessage],
     roots: Vec<usize>,
     children: HashMap<usize, Vec<usize>>,
 }
 
 impl<'a> Forest<'a> {
     /// Threads messages with the algorithm ORDEREDSUBJECT: the oldest message of each subject is the parent of the others.
-    pub(super) fn by_subject(messages: &'a [Member]) -> Self {
+    pub(super) fn by_subject(messages: &'a [ThreadedMessage]) -> Self {
         let mut forest = Self::new(messages, (0..messages.len()).collect());
         forest.sort();
         let mut first = HashMap::new();
@@ -46,7 +46,7 @@ impl<'a> Forest<'a> {
 
     /// Threads messages with the algorithm REFERENCES: links them by their references, removes dummies, and merges threads with
     /// the same subject.
-    pub(super) fn by_references(messages: &'a [Member]) -> Self {
+    pub(super) fn by_references(messages: &'a [ThreadedMessage]) -> Self {
         let mut links = Links::from_references(messages);
         let mut forest = Self::new(messages, Vec::new());
         for node in 0..messages.len() {
@@ -71,7 +71,7 @@ impl<'a> Forest<'a> {
         forest
     }
 
-    fn new(messages: &'a [Member], roots: Vec<usize>) -> Self {
+    fn new(messages: &'a [ThreadedMessage], roots: Vec<usize>) -> Self {
         Self {
             messages,
             roots,
@@ -89,7 +89,7 @@ impl<'a> Forest<'a> {
     /// Sorts the roots and all siblings by date, and a dummy root by its first child. Only roots can be dummies here. Steps 4 and
     /// 6 of REFERENCES in RFC 5256 §3.
     fn sort(&mut self) {
-        let order = |message: Option<&Member>| message.map(|message| (message.date, message.number));
+        let order = |message: Option<&ThreadedMessage>| message.map(|message| (message.date, message.number));
         for children in self.children.values_mut() {
             children.sort_by_key(|child| order(self.messages.get(*child)));
         }
@@ -101,7 +101,8 @@ impl<'a> Forest<'a> {
     /// Merges threads whose roots have the same base subject. New dummy nodes get the numbers after `last`. Step 5 of REFERENCES
     /// in RFC 5256 §3.
     fn merge_subjects(&mut self, mut last: usize) {
-        // `is_reply` gives `None` for a dummy. So `min_by_key` prefers a dummy as the top, and then a message that is no reply.
+        // Choose the root under which the threads of one subject are merged. `is_reply` gives `None` for a dummy node (a missing
+        // message), so `min_by_key` prefers a dummy, and then a message that is no reply.
         let is_reply = |node: usize| self.messages.get(node).map(|message| message.is_reply);
         let mut subjects: HashMap<u64, Vec<usize>> = HashMap::new();
         for root in std::mem::take(&mut self.roots) {
@@ -135,7 +136,7 @@ impl<'a> Forest<'a> {
         self.first_message(node)?.subject
     }
 
-    fn first_message(&self, node: usize) -> Option<&Member> {
+    fn first_message(&self, node: usize) -> Option<&ThreadedMessage> {
         let first_child = || self.messages.get(*self.children.get(&node)?.first()?);
         self.messages.get(node).or_else(first_child)
     }
@@ -184,10 +185,10 @@ struct Link {
 impl Links {
     /// Links each message to its parent by its references, and adds dummies for missing messages. Step 1 of REFERENCES in
     /// RFC 5256 §3.
-    fn from_references(messages: &[Member]) -> Self {
+    fn from_references(messages: &[ThreadedMessage]) -> Self {
         let mut links = Self {
             nodes: vec![Link::default(); messages.len()],
-            steps_left: LOOP_STEPS,
+            steps_left: INITIAL_LOOP_CHECK_STEPS,
         };
 
         // If several messages have the same Message-ID, the first owns it. Collecting in reverse lets it overwrite the others.
@@ -221,7 +222,7 @@ impl Links {
 
     /// Replaces the parent of `child`. If the new link would create a loop, `child` is left without a parent.
     fn link(&mut self, child: usize, parent: Option<usize>) {
-        self.steps_left += LOOP_STEPS_PER_LINK;
+        self.steps_left += LOOP_CHECK_STEPS_PER_LINK;
         let was_parent = self.nodes.get(child).is_some_and(|child| child.was_parent);
         let mut ancestor = parent;
         while let Some(node) = ancestor.filter(|node| *node != child && self.steps_left > 0) {
@@ -257,8 +258,8 @@ impl Links {
 mod tests {
     use super::*;
 
-    fn member(number: u32, id: u64, references: Vec<u64>) -> Member {
-        Member {
+    fn member(number: u32, id: u64, references: Vec<u64>) -> ThreadedMessage {
+        ThreadedMessage {
             number,
             date: 0,
             subject: None,
@@ -285,7 +286,7 @@ mod tests {
         ] {
             let members = (1..).zip(messages.split_whitespace()).map(|(number, word)| {
                 let mut ids = word.bytes().filter(u8::is_ascii_alphabetic).map(u64::from);
-                Member {
+                ThreadedMessage {
                     subject: word.bytes().find(u8::is_ascii_digit).map(u64::from),
                     is_reply: word.ends_with('+'),
                     ..member(number, ids.next().unwrap(), ids.collect())

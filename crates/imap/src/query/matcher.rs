@@ -19,9 +19,10 @@ use crate::{
 };
 
 /// A search requests an update of the full-text index after it has had to read this many unindexed messages.
-const MAX_UNINDEXED: usize = 16;
+const MAX_UNINDEXED_MESSAGES: usize = 16;
 
-/// Each this many bytes of an unindexed message's text or attached documents count as one further unindexed message.
+/// Large messages count several times towards [`MAX_UNINDEXED_MESSAGES`]: once more for each this many bytes of their text and
+/// attached documents.
 const UNINDEXED_BYTES: usize = 64 << 10;
 /// The most blocks of the full-text index whose results are cached during a search. Each takes 5 to 23 KiB.
 const MAX_BLOCKS: usize = 2048;
@@ -31,15 +32,15 @@ const BLOCK_WORK: usize = 20_000;
 /// Tests the messages of one mailbox.
 #[derive(Debug)]
 pub struct Matcher {
-    /// The mailbox whose messages are tested. If the keys are only [texts](Self::of_texts), the caller may switch to another
-    /// mailbox of the same owner.
+    /// The mailbox whose messages are tested. If the matcher only [searches for texts](Self::of_texts), the caller may switch to
+    /// another mailbox of the same owner.
     pub mailbox: MailboxRef,
     pub(super) criteria: Criteria,
     /// The header fields that the search keys need.
     fields: FieldSelection,
     blocks: BTreeMap<u32, BlockMatches>,
     unindexed: usize,
-    /// For how many consecutive messages, up to the latest, the whole text had to be read.
+    /// How many of the most recently tested messages in a row needed their whole text to be read.
     opened_in_a_row: usize,
     operands: Vec<Verdict>,
     /// The work so far, in keys that were tested and bytes that were decoded: about 10 ns each.
@@ -128,11 +129,11 @@ impl Matcher {
 
     /// Whether a message matches.
     pub fn matches(&mut self, row: &MessageRow, backend: &dyn MessageSource) -> Result<bool> {
-        self.matches_opened(row, None, backend)
+        self.matches_with_content(row, None, backend)
     }
 
-    /// Like [`Self::matches`], with the content if that was read ahead.
-    pub(super) fn matches_opened(
+    /// Whether a message matches the search keys. `content` is the opened message, if it was read ahead.
+    pub(super) fn matches_with_content(
         &mut self,
         row: &MessageRow,
         content: Option<&Arc<dyn MessageContent>>,
@@ -155,7 +156,7 @@ impl Matcher {
     }
 
     /// Whether the text of the last few messages had to be read, so that reading the next messages ahead will probably pay.
-    pub(super) const fn is_opening_all(&self) -> bool {
+    pub(super) const fn should_read_ahead(&self) -> bool {
         self.opened_in_a_row >= 3
     }
 
@@ -255,9 +256,9 @@ impl Matcher {
 
         // Large messages count several times, so that a search requests indexing long before a few costly messages use up its
         // time.
-        if is_unindexed && self.unindexed < MAX_UNINDEXED {
+        if is_unindexed && self.unindexed < MAX_UNINDEXED_MESSAGES {
             self.unindexed += 1 + bytes / UNINDEXED_BYTES;
-            if self.unindexed >= MAX_UNINDEXED {
+            if self.unindexed >= MAX_UNINDEXED_MESSAGES {
                 backend.request_indexing(self.mailbox)?;
             }
         }

@@ -8,7 +8,7 @@ use std::{
 use message::{ImapEnvelope, Structure, structure::ImapAddress};
 use search::{decode, fold};
 
-use super::forest::Member;
+use super::forest::ThreadedMessage;
 use crate::{
     failure::Result,
     summary::{FieldSelection, fields},
@@ -78,7 +78,7 @@ pub fn sort_value(
     Ok(value)
 }
 
-/// Flips the sign bit, so that the big-endia bytes of negative numbers sort first.
+/// Encodes a number for sorting by bytes. The sign bit is flipped, so that the big-endian bytes of negative numbers sort first.
 fn encode_number(number: i64) -> Vec<u8> {
     (number ^ i64::MIN).to_be_bytes().to_vec()
 }
@@ -110,7 +110,7 @@ fn encode_display_name(addresses: &[ImapAddress]) -> Vec<u8> {
 }
 
 /// Extracts the date, base subject and Message-IDs by which THREAD places a message.
-pub(super) fn thread_member(number: u32, row: &MessageRow, header: &[u8]) -> Member {
+pub(super) fn thread_member(number: u32, row: &MessageRow, header: &[u8]) -> ThreadedMessage {
     let envelope = Structure::of(header).envelope;
     let ids = |wanted: &[u8]| {
         let field = fields(header).find(|(name, _)| name.eq_ignore_ascii_case(wanted));
@@ -131,7 +131,7 @@ pub(super) fn thread_member(number: u32, row: &MessageRow, header: &[u8]) -> Mem
 
     let subject = folded_subject(&envelope);
     let (subject, is_reply) = base_subject(&subject);
-    Member {
+    ThreadedMessage {
         number,
         date: sent_time(&envelope, row),
         subject: (!subject.is_empty()).then(|| hash(subject)),

@@ -16,7 +16,8 @@ pub(super) fn read(mut body: &[u8], table: &[u8]) -> Option<Vec<MimePart>> {
     let mut parts = Vec::new();
     let mut places = sections::read(table)?.into_iter();
     while let Some((next, depth)) = waiting.pop() {
-        // Skip deeper entries of the table: they belong to a preceding attached message, whose parts are not returned.
+        // Skip entries in the table of sections that are nested deeper than this part: they belong to a preceding attached
+        // message, whose parts are not returned.
         let place = places.find(|place| place.depth == depth)?;
         let mut part = MimePart::beginning(depth, place.header.start);
         part.body_start = place.header.end;

@@ -30,7 +30,7 @@ pub(super) struct Part {
     pub(super) body_end: u64,
 }
 
-/// The stored kind of a MIME part that has no children. The two other kinds follow.
+/// The code in the table of sections for a MIME part that has no children. `MULTIPART` and `MESSAGE` are the other two kinds.
 const LEAF: u8 = 0;
 const MULTIPART: u8 = 1;
 const MESSAGE: u8 = 2;

@@ -9,7 +9,7 @@ pub(super) fn from_header(header: &[u8]) -> Option<ThreadId> {
 
 /// The thread of the original message that a bounce or a read receipt quotes. It is needed because many such reports have no
 /// References. RFC 6522 §3
-pub(super) fn of_returned(parts: &[MimePart], beginning: &[&[u8]]) -> Option<ThreadId> {
+pub(super) fn thread_of_quoted_original(parts: &[MimePart], beginning: &[&[u8]]) -> Option<ThreadId> {
     if parts.first()?.media.as_str() != "multipart/report" {
         return None;
     }

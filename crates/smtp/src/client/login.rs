@@ -82,7 +82,8 @@ impl LoginExchange {
             ("PLAIN", LoginProof::Password(password)) => {
                 let initial = Secret::new([b"\0", name, b"\0", password.expose()].concat());
                 let arguments = format_arguments(mechanism, initial.expose());
-                // Keep the response, because some servers ignore the initial response and ask for it again.
+                // Keep a copy of the initial SASL response, because some servers ignore it in the AUTH command and ask for it
+                // again.
                 Some((Self::Fixed([initial].into()), arguments))
             }
             ("LOGIN", LoginProof::Password(password)) => Some((

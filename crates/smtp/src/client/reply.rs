@@ -73,10 +73,10 @@ pub enum ReplyError {
     /// The code is not from 200 to 599, or a web server has answered.
     #[error("malformed reply")]
     Malformed,
-    /// No longer returned, because the code of the last line is taken as the code of the reply.
+    /// The lines of one reply have different codes. This error is no longer returned: the code of the last line is used.
     #[error("the lines of a reply have different codes")]
     CodesDiffer,
-    /// No longer returned, because long lines are truncated.
+    /// A reply line is too long. This error is no longer returned: long lines are truncated.
     #[error("a line of a reply is longer than {MAX_LINE} octets")]
     LineTooLong,
     /// A reply has more than [`MAX_REPLY`] bytes.

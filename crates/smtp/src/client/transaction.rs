@@ -14,7 +14,7 @@ use crate::command::Mail;
 
 /// The most commands that are sent before their replies are read. With more, client and server could deadlock, each waiting for
 /// the other to read. RFC 2920 §3.1
-const MAX_PIPELINED: usize = 100;
+const MAX_PIPELINED_COMMANDS: usize = 100;
 
 /// Why a message was not delivered to a recipient, or why its delivery is uncertain.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -120,7 +120,7 @@ impl ClientTransaction {
     /// Adds the next command to the output, or the next batch if `is_pipelined`. Does nothing while replies are outstanding.
     pub(super) fn send(&mut self, is_pipelined: bool, output: &mut Vec<u8>) {
         if self.awaited.is_empty() && !self.is_decided() {
-            let count = if is_pipelined { MAX_PIPELINED } else { 1 };
+            let count = if is_pipelined { MAX_PIPELINED_COMMANDS } else { 1 };
             for (command, line) in self.unsent.drain(..count.min(self.unsent.len())) {
                 output.extend_from_slice(line.as_bytes());
                 self.awaited.push_back(command);
@@ -206,8 +206,8 @@ fn mail_line(mail: &Mail, offered: &ServerExtensions, is_utf8: bool) -> String {
         ret: mail.options.ret.filter(|_| offered.dsn),
         envelope_id: mail.options.envelope_id.clone().filter(|_| offered.dsn),
         require_tls: mail.options.require_tls,
-        // AUTH= is not passed on, since we do not vouch for the submitter. Nor is HOLDFOR or HOLDUNTIL, since our queue has
-        // already held the message.
+        // The parameter AUTH= is not passed on, since this server does not vouch for the submitter. Nor is HOLDFOR or HOLDUNTIL,
+        // since this server's queue has already held the message.
         submitter: None,
         hold: None,
     };

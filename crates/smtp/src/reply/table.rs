@@ -63,7 +63,7 @@ replies! {
     // Replies to AUTH and XCLIENT. RFC 4954 §4, §6
 
     AUTHENTICATED "235 2.7.0 Authentication succeeded";
-    // Does not tell whether the name or the password is wrong.
+    // The reply to a failed login does not tell whether the name or the password is wrong.
     AUTH_FAILED "535 5.7.8 Authentication failed";
     AUTH_TEMPORARY_FAILURE "454 4.7.0 Temporary authentication failure";
     AUTH_CANCELLED "501 5.7.0 Authentication cancelled";

@@ -18,10 +18,10 @@ use crate::reply::{SmtpReply, table};
 use crate::text::LinePosition;
 
 /// The largest BDAT chunk that is read, in bytes, even if only to be discarded. A larger chunk closes the connection.
-const MAX_CHUNK: u64 = 4 << 30;
+const MAX_CHUNK_BYTES: u64 = 4 << 30;
 
 /// A BDAT chunk of at least this many bytes does not count towards `max_commands_without_mail`.
-const LARGE_CHUNK: u64 = 1 << 10;
+const MIN_LARGE_CHUNK_BYTES: u64 = 1 << 10;
 
 /// The progress of a message text that is being received.
 #[derive(Debug, Clone)]
@@ -41,7 +41,8 @@ pub(super) enum BodyState {
     Open(MessageId),
     /// The text is discarded, and the client gets this reply.
     Refused(SmtpReply),
-    /// The caller has crashed. The text is discarded, and at its end the caller is asked whether it had been accepted.
+    /// The code that stores the text has crashed. The rest of the text is discarded, and at its end [`SmtpEvent::BodyLost`] asks
+    /// whether the message had been accepted before the crash.
     Lost(MessageId),
 }
 
@@ -83,7 +84,7 @@ impl MessageBody {
         end.into()
     }
 
-    /// Notes that the caller has crashed, and so has lost the text received so far.
+    /// Records that the code that stores the message has crashed, and so has lost the text received so far.
     pub(super) fn mark_lost(&mut self) {
         if let BodyState::Open(id) = self.state {
             self.state = BodyState::Lost(id);
@@ -222,10 +223,10 @@ impl<R> SmtpServer<R> {
     /// Handles BDAT: prepares to read the chunk, and decides whether its bytes are stored or discarded. RFC 3030 §2
     pub(super) fn begin_chunk(&mut self, chunk: Chunk, stage: &Stage) {
         let Chunk { octets, is_last } = chunk;
-        if octets > MAX_CHUNK {
+        if octets > MAX_CHUNK_BYTES {
             return self.refuse_chunk_and_close(table::TOO_LARGE);
         }
-        if octets >= LARGE_CHUNK {
+        if octets >= MIN_LARGE_CHUNK_BYTES {
             self.counters.commands = self.counters.commands.saturating_sub(1);
         }
 
@@ -362,8 +363,8 @@ impl<R> SmtpServer<R> {
     pub(super) fn abort_body(&mut self, reply: SmtpReply) {
         let Some(body) = self.body() else { return };
         match &body.state {
-            // The first refusal stays, except that BARE_LINE_END replaces TOO_LARGE. So the reply does not depend on how the text
-            // was split into packets.
+            // A message that is already refused keeps its first reply, except that BARE_LINE_END replaces TOO_LARGE. So the reply
+            // does not depend on how the text was split into packets.
             BodyState::Refused(before) if *before != table::TOO_LARGE || reply != table::BARE_LINE_END => {}
             BodyState::Refused(_) | BodyState::Lost(_) => body.state = BodyState::Refused(reply),
             BodyState::Open(_) => {

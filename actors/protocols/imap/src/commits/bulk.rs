@@ -18,7 +18,8 @@ use crate::errors::commit_error;
 const MAX_MESSAGES: usize = MAX_BULK_STEPS * MAX_COPIED;
 
 impl Commits {
-    /// Begins the bulk job of this turn. A turn that is repeated after a crash gets the job of the crashed turn.
+    /// Begins the job that tracks a COPY or MOVE over several store commands. If the IMAP command is being run again after a
+    /// crash of the session, returns the job of the first attempt.
     pub(super) fn bulk_job(&self) -> Result<Option<Arc<BulkJob>>> {
         if self.lost.is_none() {
             let job = BulkJob::begin(&self.node).map_err(unavailable)?;
@@ -27,7 +28,11 @@ impl Commits {
         Ok(self.lock_journal()?.job.clone())
     }
 
-    pub(super) async fn copy_many(&mut self, job: &BulkJob, all: CopyMessages) -> Result<CopiedUids> {
+    pub(super) async fn copy_or_move_in_batches(
+        &mut self,
+        job: &BulkJob,
+        all: CopyMessages,
+    ) -> Result<CopiedUids> {
         if all.uids.len() > MAX_MESSAGES {
             return Err(ImapError::No(
                 format!("[LIMIT] messages: at most {MAX_MESSAGES}").into(),
@@ -40,7 +45,8 @@ impl Commits {
         let mut begun = Vec::new();
         let result = self.copy_in_steps(job, &all, &mut begun).await;
 
-        // Undo a failed copy, unless this turn's actor was killed: the restarted actor then takes care of it.
+        // Undo a failed copy, unless this session actor was killed (the journal then cannot be locked). In that case the
+        // restarted actor deals with the copy.
         if result.is_err() && self.lock_journal().is_ok() {
             let undone = job.run(&self.node, begun).await;
             undone.map_err(|error| self.unconfirmed_in_cluster(commit_error(error)))?;
@@ -98,7 +104,8 @@ impl Commits {
             let step = || job.command(BulkAction::Run(number));
             let mut outcome = self.commit(step(), MAX_COPIED).await;
 
-            // A turn that is repeated after a crash resumes proposing at the first step that the crashed turn has not committed.
+            // When MOVE is run again after a crash of the session, `Crashed` marks the first batch that was not committed
+            // before the crash. From that batch on, propose the batches instead of looking up their old outcomes.
             if matches!(outcome, Err(ImapError::Crashed)) && self.lost.take().is_some() {
                 outcome = self.commit(step(), MAX_COPIED).await;
             }

@@ -13,9 +13,9 @@ use store::{
 
 use super::quota;
 
-/// Whether REPLACE by an unrestricted login removes the old message permanently. It does for an earlier version of a draft, which
-/// is not deleted mail, and in a full account, where only a permanent removal makes room. It never does while the account is on
-/// hold. Blocks on store reads.
+/// Whether REPLACE, by a login with full access, removes the old message permanently. The removal is permanent for an earlier
+/// version of a draft, which is not deleted mail, and in a full account, where only a permanent removal makes room. It is never
+/// permanent while the account is on hold. Blocks on store reads.
 pub(super) fn is_removal_permanent(
     view: &View,
     import: &ImportMessages,
@@ -28,7 +28,8 @@ pub(super) fn is_removal_permanent(
 
     let is_in_drafts = mailbox::entry(view, from)?
         .is_some_and(|entry| entry.mailbox.special_use == Some(SpecialUse::Drafts));
-    // A delivered message is no draft, even in Drafts. Only delivery gives a message a prefix of header fields.
+    // A message that was delivered does not count as a draft, even in the Drafts mailbox. Such a message is recognised by its
+    // `prefix`: the header fields that only delivery adds.
     if is_in_drafts && mailbox::content(view, from, uid)?.is_some_and(|content| content.prefix.is_empty()) {
         return Ok(true);
     }
@@ -41,8 +42,8 @@ pub(super) fn is_removal_permanent(
     Ok(!quota::has_room(view, import.mailbox, bytes)?)
 }
 
-/// The command that keeps the replaced message as deleted mail. The import comes first, because a batch has the outcome of its
-/// first command.
+/// Builds a batch of store commands that adds the new message and expunges the old one, so that the old message can still be
+/// restored. The new message comes first, because the outcome of a batch is that of its first command.
 pub(super) fn build_undoable_replace(mut import: ImportMessages, from: MailboxKey, uid: Uid) -> Command {
     import.replace = None;
     let expunge = Expunge {

@@ -22,7 +22,8 @@ pub enum AnsweredMail {
     Unknown,
     /// The client replies to or forwards this stored message. The caller has checked that the user may read it.
     Stored(MailboxKey, Uid),
-    /// The message is not to be treated as a reply, because the user has chosen its sender deliberately.
+    /// The user has chosen the sender address deliberately, so the message is not treated as a reply, and no masked address is
+    /// inferred.
     Nothing,
 }
 
@@ -66,7 +67,7 @@ impl OriginalSearch {
     }
 
     /// Whether any of the accounts has a masked address. If none has, the search can stop. Blocks on store reads.
-    pub(super) fn concerns_masks(&self, store: &Store) -> Result<bool, Problem> {
+    pub(super) fn any_account_has_masks(&self, store: &Store) -> Result<bool, Problem> {
         let view = store.snapshot();
         for &account in &self.accounts {
             if has_masks(&view, self.tenant, account)? {
@@ -87,9 +88,9 @@ impl OriginalSearch {
         Ok(ReplyTarget::Unmasked)
     }
 
-    /// Checks a message whose From is a masked address. Some mail clients copy From from the original's To field. An outsider can
-    /// exploit that by naming the masked address in To of a message that is really delivered to a guess of its owner. Blocks on
-    /// store reads.
+    /// Checks whether a message whose From is a masked address really replies to mail for that address. Some mail clients take
+    /// the From of a reply from the original's To field. An outsider can exploit that: they name the masked address in To, but
+    /// deliver the message to the real address that they suspect behind it. Blocks on store reads.
     pub(super) fn check_chosen_mask(
         &self,
         store: &Store,
@@ -99,7 +100,7 @@ impl OriginalSearch {
         let (masked, others): (Vec<_>, Vec<_>) = self
             .find_parents(store, answer)?
             .into_iter()
-            .partition(|parent| came_to(parent, &mask));
+            .partition(|parent| was_delivered_to_mask(parent, &mask));
 
         if masked.is_empty() {
             let key = mask.lookup_key();
@@ -195,21 +196,22 @@ pub fn mask_of_draft(
     )
 }
 
-/// Decides for a reply that fits all `candidates`. The result is doubtful if any candidate or record points to an address other
-/// than `mask`.
+/// Decides whether a reply goes to mail of the masked address `mask`, when any of `candidates` could be its original. The result
+/// is doubtful if a candidate or a delivery record points to another address.
 fn decide_among(candidates: Vec<Original>, clues: &MaskClues, mask: EmailAddress) -> ReplyTarget {
     let (masked, others): (Vec<_>, Vec<_>) = candidates
         .into_iter()
-        .partition(|original| came_to(original, &mask));
+        .partition(|original| was_delivered_to_mask(original, &mask));
     let recorded = clues.by_parent.iter().map(|record| record.message);
     let masked_messages = Vec::from_iter(masked.iter().map(|original| original.message).chain(recorded));
 
     let is_rival = |other: &Original| match &other.delivered_to {
         Some(DeliveredTo::Mask(_)) => true,
-        // Copies of one message to several addresses are identical, so a reply to them reveals nothing. Only a different message
-        // is a rival.
+        // This candidate was delivered to an unmasked address. If it is only another copy of the message to the masked address, a
+        // reply reveals nothing. Only a different message makes the reply ambiguous.
         Some(_) => !masked_messages.contains(&other.message),
-        // An outsider has reused the Message-ID of a message that the user wrote under the real address.
+        // This candidate was not delivered, as with a sent copy. The reply is ambiguous if an outsider's message to the masked
+        // address has reused the Message-ID of a message that the user wrote under the real address.
         None => !masked.is_empty() && !clues.has_sent_parent,
     };
     let has_other_mask = clues
@@ -224,7 +226,7 @@ fn decide_among(candidates: Vec<Original>, clues: &MaskClues, mask: EmailAddress
     }
 }
 
-fn came_to(original: &Original, mask: &EmailAddress) -> bool {
+fn was_delivered_to_mask(original: &Original, mask: &EmailAddress) -> bool {
     let recorded = original.delivered_to.as_ref().and_then(DeliveredTo::mask);
     recorded.is_some_and(|recorded| is_same_address(recorded, mask))
 }

@@ -15,10 +15,10 @@ use store::blob::PendingBlob;
 use super::{
     Authorship, ChosenMask,
     answered::{AnsweredMail, OriginalSearch, ReplyTarget},
-    lookup_failed, masking_refusal,
+    lookup_failure_reply, masking_refusal,
     originals::Original,
 };
-use crate::{SmtpSession, text::forged_author};
+use crate::{SmtpSession, text::forged_author_reply};
 
 impl SmtpSession {
     /// Whether `address` is a masked address that the logged-in user may not send from.
@@ -45,14 +45,14 @@ impl SmtpSession {
             .directory
             .catch_up()
             .await
-            .map_err(lookup_failed)?;
+            .map_err(lookup_failure_reply)?;
 
         let mask = mask.clone();
         let read = self
             .parts
             .node
             .try_read(move |store| masks::owner(&store.snapshot(), tenant, &mask));
-        read.await.map_err(lookup_failed)
+        read.await.map_err(lookup_failure_reply)
     }
 
     /// Whether `delegate` is replying to a message in the mailbox of `owner`, and may send as that owner.
@@ -130,13 +130,13 @@ impl SmtpSession {
         authors: &[EmailAddress],
     ) -> Result<Option<EmailAddress>, SmtpReply> {
         for author in authors {
-            // Check the authors again. During the first check of the header, an address that was not loaded yet may have passed
-            // as the user's own address with a tag.
+            // Check the addresses in From and Sender again, after loading them from the directory. In the first check of the
+            // header, an address that was not loaded yet may have been mistaken for a subaddress (`user+tag`) of the user's own.
             self.look_up(author).await?;
             let is_allowed = self.directory().tolerates_sender(account, author)
                 || self.may_send_as(&ReversePath::Address(author.clone()));
             if !is_allowed || self.is_foreign_mask(author).await? {
-                return Err(forged_author());
+                return Err(forged_author_reply());
             }
         }
 
@@ -163,10 +163,10 @@ impl SmtpSession {
         let node = &self.parts.node;
         let asked = Arc::clone(search);
         let known = node.try_read(move |store| match asked.target_named_by_client(store)? {
-            None if !asked.concerns_masks(store)? => Ok(Some(ReplyTarget::Unmasked)),
+            None if !asked.any_account_has_masks(store)? => Ok(Some(ReplyTarget::Unmasked)),
             target => Ok::<_, Problem>(target),
         });
-        if let Some(target) = known.await.map_err(lookup_failed)? {
+        if let Some(target) = known.await.map_err(lookup_failure_reply)? {
             return Ok(target);
         }
 
@@ -179,7 +179,10 @@ impl SmtpSession {
                 None => search.infer_target(store, &answer),
             }
         });
-        found.await.or(Err(table::LOCAL_ERROR))?.map_err(lookup_failed)
+        found
+            .await
+            .or(Err(table::LOCAL_ERROR))?
+            .map_err(lookup_failure_reply)
     }
 
     /// Returns the account that owns the masked address, or a refusal if the user may not send from that address.

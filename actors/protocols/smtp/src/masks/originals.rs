@@ -16,10 +16,10 @@ use store::{
 };
 
 /// How many of the newest messages in each mailbox are searched for a Message-ID. There is no index from Message-ID to message.
-const NEWEST_BY_ID: u32 = 50_000;
+const MAX_MESSAGES_SEARCHED_BY_ID: u32 = 50_000;
 /// How many of the newest messages in each mailbox are searched for a subject. The limit is low, because each summary must be
 /// read.
-const NEWEST_BY_SUBJECT: u32 = 1000;
+const MAX_MESSAGES_SEARCHED_BY_SUBJECT: u32 = 1000;
 /// The header fields of an original message that are compared with a reply.
 const COMPARED_FIELDS: [&str; 4] = ["message-id", "subject", "to", "cc"];
 
@@ -43,8 +43,8 @@ impl Original {
             return Ok(None);
         };
 
-        // Delivery fields are normally in the stored prefix. In a message that a client has uploaded again, they are part of the
-        // text.
+        // The header fields that delivery adds are normally stored apart from the text, in `prefix`. In a message that a client
+        // has uploaded again, they are part of the text.
         let mut header = content.prefix;
         if header.is_empty() && content.blob.chunks > 0 {
             header = store.blob_reader(mailbox.tenant, &content.blob).chunk(0)?;
@@ -86,7 +86,7 @@ pub(super) fn find_by_message_id(
     }
 
     let search = Search {
-        newest: NEWEST_BY_ID,
+        newest: MAX_MESSAGES_SEARCHED_BY_ID,
         is_candidate: &|row| threads.contains(&merged.root(row.thread)),
         is_match: &|summary| {
             summary
@@ -105,7 +105,7 @@ pub(super) fn find_by_subject(
     answer: &Conversation,
 ) -> Result<Vec<Original>, Problem> {
     let search = Search {
-        newest: NEWEST_BY_SUBJECT,
+        newest: MAX_MESSAGES_SEARCHED_BY_SUBJECT,
         is_candidate: &|_| true,
         is_match: &|summary| answer.has_topic_of(&Conversation::of(&compared_fields(summary))),
     };
