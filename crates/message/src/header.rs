@@ -58,7 +58,7 @@ enum HeaderPosition {
 }
 
 impl HeaderGauge {
-    /// A gauge before the first octet of a message.
+    /// Starts to measure a new message's header against these limits.
     pub const fn new(limits: HeaderLimits) -> Self {
         Self {
             limits,

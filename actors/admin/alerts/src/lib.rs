@@ -150,7 +150,7 @@ enum AttentionKind {
     RootMail,
 }
 
-/// Something that was not checked.
+/// A routine check that could not be made.
 #[derive(Clone, Serialize, JsonSchema)]
 #[schemars(extend("x-records" = true))]
 struct Gap {

@@ -7,7 +7,7 @@
 //! `exporter`.
 //! `archive` is the export that users download, with the `items` of their collections. `audit` reads the archive of a tenant.
 //! `restore` imports one account from a backup. [`mirror`] keeps an account as it is on another server, with its UIDs.
-//! [`provider`] lends the IMAP client and the digests to connected accounts.
+//! [`provider`] offers this crate's IMAP client and message hashes to the code that fetches mail from a user's other accounts.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 

@@ -30,7 +30,7 @@ pub struct Readiness {
 }
 
 impl Readiness {
-    /// Judges by the reports, and by the result of [`Checker::check`].
+    /// Decides whether a domain is ready to enforce MTA-STS and DMARC, from its TLS and DMARC reports and the result of [`Checker::check`].
     pub async fn of(
         context: &AdminContext,
         tenant: TenantId,

@@ -14,7 +14,7 @@ use crate::{engine::StoreError, key::collection::DEVICES, record::collection::De
 /// [`hidden_name`]. An older node would treat such a device as a new device, which is neither blocked nor to be wiped.
 pub const HIDDEN_NAMES_FORMAT_LEVEL: u32 = 10;
 
-/// Lists the devices of an account, sorted by device id, each with the name of its record.
+/// Lists the devices of an account, sorted by device id, each with the name under which the table `DEVICES` stores it.
 pub fn devices(
     view: &View,
     tenant: TenantId,

@@ -67,7 +67,7 @@ fn split_tag(text: &str) -> Option<(&str, &str)> {
     let (head, message) = text.split_once(": ")?;
     let mut words = head.split(' ');
 
-    // In Dovecot's own file, `auth(NAME` with a stranger's login name stands in the place of the host.
+    // A log file that Dovecot writes without syslog has no host name. A client's login name can stand there, so the word is checked.
     let host = words.next()?;
     if !host
         .bytes()

@@ -93,7 +93,7 @@ impl ResultCommandBuilder<'_> {
 
         Ok(match forwarder.kind {
             ForwarderKind::Account { has_copy: true, .. } => WhereKept::InAccount,
-            // If the account was deleted meanwhile, the delivery of the copy fails, and the copy is held.
+            // The account gets a copy of the forwarded message. If it was deleted after the forwarding, that copy is put on hold.
             ForwarderKind::Account {
                 account: Some(account),
                 original,

@@ -21,7 +21,7 @@ use crate::{
 pub struct DirectoryPage {
     /// Tenants, domains, addresses and accounts.
     pub records: Vec<DirectoryRecord>,
-    /// The names of tenants. Only pages of the system tenant have any.
+    /// The names of tenants. The system tenant stores these names, so the list is empty when another tenant is read.
     pub tenant_names: Vec<(TenantId, String)>,
     /// The keys of roles, credentials, second factors and rules.
     pub access_keys: Vec<Key>,

@@ -245,7 +245,8 @@ fn due_partitions(view: &View, tenant: TenantId) -> Result<Vec<Partition>, Store
     })
 }
 
-/// Makes later reads of a tenant's due index in this view leave out the partitions that are not wanted.
+/// Limits this view's later reads of a tenant's due index (queued mail by the time of its next attempt) to the storage partitions for
+/// which `is_wanted` returns true.
 pub fn restrict_due_index(
     view: &View,
     tenant: TenantId,
