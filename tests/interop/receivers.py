@@ -95,12 +95,14 @@ class Exim:
             (directory / name).mkdir()
             shutil.chown(directory / name, "mail", "mail")
         # Debian's Exim needs its own user, which comes with the package. Only this process sees it.
+        # A mount on /etc/passwd alone would end when the machine replaces that file, as the installation of a package does.
+        subprocess.run(["cp", "--archive", "/etc", directory / "etc"], check=True)
         for name, line in (("passwd", "Debian-exim:x:8:8::/:/bin/false\n"), ("group", "Debian-exim:x:8:\n")):
-            (directory / name).write_text(pathlib.Path("/etc", name).read_text() + line)
+            (directory / "etc" / name).write_text(pathlib.Path("/etc", name).read_text() + line)
         configuration = directory / "exim.conf"
         values = {"program": program, "directory": directory, "user": RELAY_USER, "password": PASSWORD}
         configuration.write_text(template.format(**values))
-        script = 'mount --bind "$1/passwd" /etc/passwd && mount --bind "$1/group" /etc/group && shift && exec "$@"'
+        script = 'mount --bind "$1/etc" /etc && shift && exec "$@"'
         arguments = [program, "-C", configuration, "-bdf", "-oX", f"127.0.0.1.{self.port}", "-oP", directory / "pid"]
         arguments = ["unshare", "--mount", "sh", "-c", script, "sh", directory, *arguments]
         self.process = subprocess.Popen(arguments, stderr=subprocess.DEVNULL)
