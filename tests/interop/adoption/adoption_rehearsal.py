@@ -18,7 +18,7 @@ import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-from adoption_sites import ALICE, BARRED, BOB, FILE_USERS, RSPAMD, VIRTUAL
+from adoption_sites import ALICE, BARRED, BOB, FILE_USERS, RSPAMD, VIRTUAL, start_rspamd
 from lib import ldap_servers, old_site
 from lib.old_site import FRIEND, OUTSIDE, count, deliver, imap, impossible, password_of, run
 from server import run_checks, until
@@ -68,8 +68,7 @@ def start_with_filters(site):
     settings += 'options { filters = "dkim"; }\nmodules { path = "$PLUGINSDIR/dkim_signing.lua"; }\ndkim { }\n'
     settings += 'redis { servers = "127.0.0.1"; password = "secret"; }\n'
     settings += 'dkim_signing { use_redis = true; key_prefix = "KEYS"; selector_prefix = "SELECTORS"; }\n'
-    site.mount(site.write("rspamd.conf", settings), "/etc/rspamd/rspamd.conf")
-    site.daemon(7002, "rspamd", "--no-fork", "--insecure", f"--var=DBDIR={site.directory}")
+    start_rspamd(site, settings)
 
     policy = socketserver.ThreadingTCPServer(("127.0.0.1", 0), SenderPolicy)
     policy.daemon_threads = True

@@ -212,8 +212,7 @@ def with_filters(program):
         site.write("users", "".join(f"{who}:{{SHA}}{bare_hash(who, 'SHA')}::::::\n" for who in (ALICE, CAROL)))
 
         site.daemon(7001, "opendmarc", "-c", site.write("opendmarc.conf", "Background no\nSocket inet:7001@127.0.0.1\n"))
-        site.mount(site.write("rspamd.conf", RSPAMD), "/etc/rspamd/rspamd.conf")
-        site.daemon(7002, "rspamd", "--no-fork", "--insecure", f"--var=DBDIR={site.directory}")
+        start_rspamd(site, RSPAMD)
         site.mount(site.write("amavis/conf.d/50-user", AMAVIS).parent, "/etc/amavis/conf.d")
         shutil.chown(site.directory / "amavis", "amavis")
         site.daemon(7003, "amavisd", "foreground")
@@ -230,7 +229,14 @@ def with_filters(program):
         assert not ldap_servers.is_open(7005)
 
 
-RSPAMD = """options { tempdir = "HERE/"; disable_hyperscan = true; dns { nameserver = ["127.0.0.1"]; } }
+def start_rspamd(site, settings):
+    # On a new machine, rspamd would compile the whole public suffix list, which takes most of a minute of CPU time.
+    site.write("suffixes", "org\nnet\ncom\n")
+    site.mount(site.write("rspamd.conf", settings), "/etc/rspamd/rspamd.conf")
+    site.daemon(7002, "rspamd", "--no-fork", "--insecure", f"--var=DBDIR={site.directory}")
+
+
+RSPAMD = """options { tempdir = "HERE/"; url_tld = "HERE/suffixes"; disable_hyperscan = true; dns { nameserver = ["127.0.0.1"]; } }
 logging { type = "console"; }
 actions { reject = 15; }
 dkim_signing { try_fallback = false; path = "HERE/$domain.key"; domain { example.org { selector = "of-rspamd"; } } }

@@ -52,7 +52,8 @@ max_use = 1
 """
 
 RSPAMD = """
-options {{ filters = "dkim"; tempdir = "{directory}"; disable_hyperscan = true; dns {{ nameserver = ["{resolver}"]; timeout = 10s; }} }}
+options {{ filters = "dkim"; tempdir = "{directory}"; url_tld = "{suffixes}"; disable_hyperscan = true;
+    dns {{ nameserver = ["{resolver}"]; timeout = 10s; }} }}
 logging {{ type = "console"; }}
 actions {{ reject = 15; }}
 modules {{ path = "/usr/share/rspamd/plugins/spf.lua"; path = "/usr/share/rspamd/plugins/dmarc.lua"; }}
@@ -156,7 +157,10 @@ class Internet:
 
         self.peer = Peer(self.outside)
         stack.callback(self.peer.end)
-        settings = write("rspamd.conf", RSPAMD.format(directory=os.getcwd(), resolver=RESOLVER, peer=PEER))
+
+        # On a new machine, rspamd would compile the whole public suffix list, which takes most of a minute of CPU time.
+        suffixes = write("suffixes", "org\nnet\ncom\n")
+        settings = write("rspamd.conf", RSPAMD.format(directory=os.getcwd(), suffixes=suffixes, resolver=RESOLVER, peer=PEER))
         self.start(f"rspamd --no-fork --insecure -c {settings} --var=DBDIR={os.getcwd()}", PEER, 11333)
 
     def start(self, command: str, address: str, port: int) -> None:
