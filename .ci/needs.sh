@@ -45,6 +45,12 @@ PEERS=(sieve-connect:sieve-connect msmtp:msmtp mpop:mpop fetchmail:fetchmail get
 DIRECTORIES=(slapd:slapd ldap-utils:ldapmodify samba:samba samba-ad-dc samba-ad-provision samba-dsdb-modules samba-vfs-modules winbind
     fail2ban:fail2ban-regex)
 
+# shellcheck disable=SC2034 # steps.sh reads it
+NAME_SERVER=(bind9:named bind9-dnsutils:nsupdate)
+
+# shellcheck disable=SC2034 # steps.sh reads it
+PROXIES=(nginx:nginx caddy:caddy apache2:apache2)
+
 missing_debian_packages() {
     local entry
     for entry in "$@"; do

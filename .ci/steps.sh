@@ -21,48 +21,57 @@ dashboards       run      build    the dashboards are those of their source, and
 runner           run      build    the runner of these steps notices each kind of failure
 tests            run      tests    cargo test --workspace; a test that cannot run here fails
 console          run      servers  the main stories of the app and the console in Chromium
-postgres         run      servers  the store in PostgreSQL: conformance, moving in and out, and ledger through each fault
-revocation       run      servers  each credential, event and protocol: on one node, in a cluster whose link drops, and on PostgreSQL
-shards           run      servers  nodes that share databases: moves, outages and the console
-shard-nodes      run      servers  which of those nodes delivers and searches; their settings; a start while a shard is down; panics
-adoption         run      servers  angarium adopt with Postfix and Dovecot: clients keep their caches, under load
-adoption-sites   run      servers  angarium adopt with SQL, LDAP, users of the machine, filters, a container and Dovecot 2.4; its rehearsal
-adoption-losses  run      servers  angarium adopt keeps scripts and login names, asks for waivers only for losses, and goes back
-cluster          run      servers  six faults in a cluster of three processes
-irregular        run      servers  irregular mail, sendmail, login names and restrictions, DNS resolvers and old TLS
-sending          run      servers  routes, blocks and late bounces; irregular servers, compared with Postfix; masks and the senders of answers
-installation     run      servers  setup and domain check in a private internet, also behind four proxies; DNS providers; reports
-hosted-dns       run      servers  zones in use at the Route 53 of moto and at imitations of six other DNS providers
-edge             run      servers  a server behind NAT and edges in that internet; ledger through each fault of the link
-imap             run      servers  IMAP clients; connected accounts with Dovecot
-pages            run      servers  types, ESLint, format and catalogues of the pages
-people           run      servers  the chores of an organisation, SCIM, OpenLDAP, Samba, an OpenID provider and fail2ban
-guards           run      servers  forged authors, the end of access, each credential on each protocol, and budgets
-mail             run      servers  SMTP, POP3, TLS and StatsD with other programs; replies compared with Postfix
-operations       run      servers  restarts, mailing lists, forwarding, personal data and encryption
 restrictions     run      servers  restricted passwords and tokens find no hidden marker word with any command, method, route or tool
-assistants       run      servers  the tools of /mcp; the official clients from npm and PyPI in both protocol versions; the conformance suite
-wrong-clock      run      servers  jumps of the clock: the alert, the queue, timers and backups
-year-plans       run      servers  the small plans with which the simulated year has shown faults
-groupware        run      servers  CalDAV, CardDAV, WebDAV and ActiveSync clients; invitations, reminders and feeds
-meetings         run      servers  series of meetings between Thunderbird, python-caldav, the app, ActiveSync and other servers
+adoption         run      servers  angarium adopt with Postfix and Dovecot: clients keep their caches, under load
+postgres         run      servers  the store in PostgreSQL: conformance, moving in and out, and ledger through each fault
+revocation       run      servers  each credential, event and protocol on one node
+jmap             run      servers  JMAP, also with real clients and restricted tokens
+installation     run      servers  setup and domain check in a private internet, also behind four proxies; DMARC and TLS reports
+guards           run      servers  forged authors, the end of access, each credential on each protocol, and budgets
+groupware        run      servers  CalDAV, CardDAV, WebDAV and ActiveSync clients; invitations
+operations       run      servers  restarts, mailing lists, forwarding, personal data and encryption
+mail             run      servers  SMTP, POP3, TLS and StatsD with other programs; replies compared with Postfix
+imap             run      servers  IMAP clients, also with restricted passwords
+sending          run      servers  irregular servers, compared with Postfix; late bounces; masked addresses
 filters          run      servers  sender authentication, scanners, Sieve, ACME and events with other programs
+pages            run      servers  types, ESLint, format and catalogues of the pages
+irregular        run      servers  irregular mail, sendmail and old TLS
+wrong-clock      run      servers  jumps of the clock: the alert and the timers
+people           run      servers  the chores of an organisation, SCIM, and an OpenID provider
+edge             run      servers  a server behind NAT in a private internet: ledger through each fault of its link to the edge
+shards           run      servers  nodes that share databases: delivery, a move, stored data and a failover
+assistants       run      servers  the tools of /mcp; the official clients from npm and PyPI in both protocol versions; the conformance suite
 bucket           run      servers  object storage in SeaweedFS
-firefox          run      servers  a day with the app in Firefox
-jmap             run      servers  JMAP clients, threads, signed mail, and the export of all mail
+cluster          run      servers  six faults in a cluster of three processes
 ledger           run      servers  no accepted mail is lost to kills, power cuts and a full disk
 power-cuts       run      servers  the store after 50 simulated power cuts
 spam             run      servers  the accuracy of the spam filter
 first-steps      run      servers  the first steps of the README
-shard-faults     run      alone    ledger through four faults of nodes that share databases
 year             run      alone    30 simulated days of a firm, with a fixed seed
 attacks          run      alone    hostile clients beside honest ones
+adoption-more    release  -        angarium adopt from Exim and from another machine; questions from the logs of the old site
+adoption-sites   release  -        angarium adopt with SQL, LDAP, users of the machine, filters, a container and Dovecot 2.4; its rehearsal
+adoption-losses  release  -        angarium adopt keeps scripts and login names, asks for waivers only for losses, and goes back
+postgres-more    release  -        recovery, hosts, poolers and URLs of PostgreSQL
+shards-more      release  -        all checks of nodes that share databases, and their console
+shard-nodes      release  -        which of those nodes delivers and searches; their settings; a start while a shard is down; panics
+shard-faults     release  -        ledger through four faults of nodes that share databases
+access-more      release  -        login names and bans on sending; what a restore keeps revoked; OpenLDAP, Samba and fail2ban
+mailboxes-more   release  -        connected accounts with Dovecot; threads, labels, categories, signed mail, and the export of all mail
+sending-more     release  -        routes, pauses, blocks and DNS resolvers; the senders of answers
+setup-more       release  -        DNS providers, a lost server and refused mail in a private internet; a server behind edges
+hosted-dns       release  -        zones in use at the Route 53 of moto and at imitations of six other DNS providers
+groupware-more   release  -        scheduling, the order of updates, proposals, reminders, feeds and winmail.dat
+meetings         release  -        series of meetings between Thunderbird, python-caldav, the app, ActiveSync and other servers
+clock-more       release  -        jumps of the clock: the queue and backups
+year-plans       release  -        the small plans with which the simulated year has shown faults
+firefox          release  -        a day with the app in Firefox
 soak             release  -        cargo test --workspace with a new seed, more rounds, more kills and more data
 model            release  -        the store against its model with five new seeds, on each engine
 cluster-all      release  -        each fault once in the cluster, and power cuts, with a new seed
 year-seeds       release  -        30 simulated days with each of twenty new seeds, which must exercise every event and invariant
 year-long        release  -        430 simulated days with a new seed, and 420 more without accounts
-revocation-all   release  -        the whole table of credentials and events, also in a cluster and on PostgreSQL
+revocation-all   release  -        the whole table of credentials and events in a cluster whose link drops, and on PostgreSQL
 database-faults  release  -        each fault of PostgreSQL and of shards, with a new seed
 renaming         release  -        the commands of the manual for a new host name, a new address and certbot, in a private internet
 edge-faults      release  -        ledger through 200 faults of the link, the edges and home, with a new seed
@@ -126,9 +135,9 @@ interop() {
     [ "${#failed[@]}" -eq 0 ] || fail "failed: ${failed[*]}"
 }
 
-# Runs a file of tests/web.
+# Runs a file of tests/web. Further arguments are options of Node.js.
 stories() {
-    node --test-reporter=spec "tests/web/$1"
+    node --test-reporter=spec "${@:2}" "tests/web/$1"
 }
 
 # Gives all that the step runs a random seed, or the one in TEST_SEED. Only for steps of .ci/release.
@@ -180,17 +189,17 @@ step_downloads() {
     fetch_python python groupware jmap lint mcp
     need_npm npm
     need_npm console
-    need_npm firefox
     need_npm mcp-clients
     need_npm oidc
     need_page_tools
-    need_debian "${DIRECTORIES[@]}" firefox-esr:firefox-esr thunderbird:thunderbird postgresql pgbouncer libnss-wrapper
+    need_debian "${DIRECTORIES[@]}" "${NAME_SERVER[@]}" "${PROXIES[@]}" postgresql libnss-wrapper
     need_pyspf
     need_exim
     need_corpus
     need_conda shellcheck shellcheck
     need_conda cargo-deny cargo-deny
     need_conda seaweedfs weed
+    need_conda traefik traefik
 }
 
 step_tests() {
@@ -304,25 +313,31 @@ step_filters() {
 step_irregular() {
     need_clients
     need_debian libfaketime
-    interop differential/irregular.py interop/{sendmail.py,access/account_rules.py,resolvers.py,old_tls.py}
+    interop differential/irregular.py interop/{sendmail.py,old_tls.py}
 }
 
 step_sending() {
     need_clients jmap
     need_exim
-    interop differential/sending.py interop/outbound/{routes.py,pauses.py,outcomes.py,neighbours.py,masks.py,answers.py,mask_property.py,send_through.py}
+    interop differential/sending.py interop/outbound/{outcomes,masks}.py
+}
+
+step_sending_more() {
+    need_clients jmap
+    need_exim
+    interop interop/outbound/{routes,pauses,neighbours,answers,mask_property,send_through}.py interop/resolvers.py
 }
 
 need_private_internet() {
     [ "$(id -u)" -eq 0 ] || skip "it needs root"
     unshare --net --mount true || skip "this machine forbids namespaces"
     need_clients
-    need_debian bind9:named bind9-dnsutils:nsupdate
+    need_debian "${NAME_SERVER[@]}"
 }
 
 step_edge() {
     need_private_internet
-    interop interop/deployment/{edge.py,edge_faults.py}
+    interop interop/deployment/edge_faults.py
 }
 
 step_edge_faults() {
@@ -339,9 +354,15 @@ step_renaming() {
 
 step_installation() {
     need_private_internet
-    need_debian nginx:nginx caddy:caddy apache2:apache2 knot:knotd pdns-server pdns-backend-sqlite3 rsync:rsync libfaketime
+    need_debian "${PROXIES[@]}"
     need_conda traefik traefik
-    interop interop/deployment/{installation.py,lost_server.py,publishing.py} interop/monitoring/{reports.py,refused_mail.py}
+    interop interop/deployment/installation.py interop/monitoring/reports.py
+}
+
+step_setup_more() {
+    need_private_internet
+    need_debian "${PROXIES[@]}" knot:knotd pdns-server pdns-backend-sqlite3 rsync:rsync
+    interop interop/deployment/{lost_server,publishing,edge}.py interop/monitoring/refused_mail.py
 }
 
 step_hosted_dns() {
@@ -352,7 +373,7 @@ step_hosted_dns() {
 
 step_imap() {
     need_clients
-    interop interop/mailboxes/fetching.py interop/restrictions/restricted_imap.py
+    interop interop/restrictions/restricted_imap.py
     tests/interop/imap_clients.py "$ANGARIUM" angarium
 }
 
@@ -368,9 +389,13 @@ step_clients_all() {
 
 step_groupware() {
     need_clients groupware
-    interop interop/{dav_clients.py,scheduling.py,activesync.py} \
-        interop/calendars/{invitations,meeting_record,meeting_order,meeting_accounts,proposals,instances,reminders,feeds,winmail}.py \
-        interop/restrictions/restricted_dav.py
+    interop interop/{dav_clients,activesync}.py interop/calendars/invitations.py interop/restrictions/restricted_dav.py
+}
+
+step_groupware_more() {
+    need_clients groupware
+    interop interop/scheduling.py \
+        interop/calendars/{meeting_record,meeting_order,meeting_accounts,proposals,instances,reminders,feeds,winmail}.py
 }
 
 step_meetings() {
@@ -388,8 +413,14 @@ step_jmap() {
     need_clients jmap
     need_corpus
     export CORPUS=$CACHE/corpus
-    interop interop/jmap_{core,email,mailboxes,submission,groupware,clients}.py interop/restrictions/jmap_restricted.py \
-        interop/export.py interop/mailboxes/{conversations,gmail_labels,signed_mail,inbox_categories}.py
+    interop interop/jmap_{core,email,mailboxes,submission,groupware,clients}.py interop/restrictions/jmap_restricted.py
+}
+
+step_mailboxes_more() {
+    need_clients jmap
+    need_corpus
+    export CORPUS=$CACHE/corpus
+    interop interop/export.py interop/mailboxes/{fetching,conversations,gmail_labels,signed_mail,inbox_categories}.py
 }
 
 # Alone, because the hostile tenant gets only the CPU time that is left over.
@@ -409,7 +440,6 @@ step_bucket() {
     need_conda seaweedfs weed
     need_clients
     WEED=$(command -v weed) tests/interop/bucket.py "$ANGARIUM"
-    step_bucket_postgres bypasses orphans lost_object
 }
 
 step_operations() {
@@ -421,7 +451,13 @@ step_operations() {
 step_wrong_clock() {
     need_clients groupware
     need_debian libfaketime
-    interop interop/wrong_clock/wrong_clock_{alert,queue,timers,backups}.py
+    interop interop/wrong_clock/wrong_clock_{alert,timers}.py
+}
+
+step_clock_more() {
+    need_clients groupware
+    need_debian libfaketime
+    interop interop/wrong_clock/wrong_clock_{queue,backups}.py
 }
 
 step_people() {
@@ -429,7 +465,13 @@ step_people() {
     need_tools
     need_npm oidc
     need_programs
-    interop interop/people/{chores.py,scim.py,directories.py,single_sign_on.py}
+    interop interop/people/{chores,scim,single_sign_on}.py
+}
+
+step_access_more() {
+    need_debian "${DIRECTORIES[@]}" postgresql
+    need_clients jmap
+    interop interop/access/{account_rules,restored_access}.py interop/people/directories.py
 }
 
 step_guards() {
@@ -452,25 +494,32 @@ step_assistants() {
 }
 
 step_revocation() {
-    need_debian "${DIRECTORIES[@]}" postgresql
+    need_debian "${DIRECTORIES[@]}"
     need_clients jmap
-
-    # The cluster runs by itself: a node that gets too little CPU time falls behind, and closes all its connections.
-    interop 'interop/access/revocation.py in_a_cluster'
-    interop 'interop/access/revocation.py '{on_a_shared_database,without_a_leader,without_the_database} \
-        'interop/access/revocation.py the_table_has_every_pair on_one_node on_postgres'
-    interop interop/access/restored_access.py
+    interop 'interop/access/revocation.py the_table_has_every_pair on_one_node'
 }
 
 step_revocation_all() {
-    REVOCATION_PAIRS=all step_revocation
+    need_debian "${DIRECTORIES[@]}" postgresql
+    need_clients jmap
+    export REVOCATION_PAIRS=all
+
+    # The cluster runs by itself: a node that gets too little CPU time falls behind, and closes all its connections.
+    interop 'interop/access/revocation.py in_a_cluster'
+    interop 'interop/access/revocation.py '{on_a_shared_database,without_a_leader,without_the_database,on_postgres}
 }
 
 step_adoption() {
     [ "$(id -u)" -eq 0 ] || skip "Postfix and Dovecot need root"
     need_clients
+    interop 'interop/adoption/adoption.py maildir'
+}
+
+step_adoption_more() {
+    [ "$(id -u)" -eq 0 ] || skip "Postfix and Dovecot need root"
+    need_clients
     need_exim
-    interop 'interop/adoption/adoption.py maildir' interop/adoption/adoption_{remote,exim,logs}.py
+    interop interop/adoption/adoption_{remote,exim,logs}.py
 }
 
 step_adoption_sites() {
@@ -507,11 +556,18 @@ test_on_postgres() (
 )
 
 step_postgres() {
-    need_debian pgbouncer libnss-wrapper procps:ps
+    need_debian libnss-wrapper procps:ps
     test_on_postgres --test conformance -- --ignored postgres
     need_conda seaweedfs weed
     need_clients
-    WEED=$(command -v weed) interop interop/storage/postgres{,_recovery,_faults}.py interop/storage/database_{hosts,urls}.py
+    WEED=$(command -v weed) interop interop/storage/postgres{,_faults}.py
+}
+
+step_postgres_more() {
+    need_debian "${TOOLS[@]}" postgresql pgbouncer libnss-wrapper procps:ps
+    need_conda seaweedfs weed
+    need_clients
+    WEED=$(command -v weed) interop interop/storage/postgres_recovery.py interop/storage/database_{hosts,urls}.py
 }
 
 # Its nodes, databases and relays need most of a core. With less, their short time limits keep the nodes from recovering.
@@ -523,6 +579,13 @@ step_shard_faults() {
 }
 
 step_shards() {
+    need_debian "${TOOLS[@]}" postgresql
+    need_conda seaweedfs weed
+    need_clients
+    WEED=$(command -v weed) interop 'interop/storage/shards.py any_node two_shards a_tenant_moves stored_shards a_failover'
+}
+
+step_shards_more() {
     need_debian "${TOOLS[@]}" postgresql
     need_conda seaweedfs weed
     need_clients
@@ -622,7 +685,7 @@ need_chromium() {
 
 step_console() {
     need_chromium
-    stories main.mjs
+    stories main.mjs --test-skip-pattern='checks on a phone|alone stops hostile HTML'
 }
 
 step_console_all() {
