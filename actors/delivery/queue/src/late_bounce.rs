@@ -46,9 +46,8 @@ use crate::{
 const MAX_CHUNKS: u32 = 2;
 
 /// A bounce can arrive before the delivery that it reports on is recorded in the trail (delivery history). The bounce then waits
-/// for that record, up to `MAX_WAITS_FOR_DELIVERY_RECORD` times `WAIT_INTERVAL`. On a busy machine, committing the record can take
-/// seconds.
-const MAX_WAITS_FOR_DELIVERY_RECORD: u32 = 50;
+/// for that record, up to `MAX_WAITS_FOR_DELIVERY_RECORD` times `WAIT_INTERVAL`.
+const MAX_WAITS_FOR_DELIVERY_RECORD: u32 = 5;
 const WAIT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Whether a message has the envelope of a bounce: no login, and a return path that is empty or belongs to a mail system.
