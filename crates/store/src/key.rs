@@ -64,7 +64,7 @@ pub use self::{
     range::KeyRange,
     table::{Table, TableId},
 };
-pub(crate) use self::{range::successor, table::AnyTable};
+pub(crate) use self::{range::next_possible_key, table::AnyTable};
 use crate::record::{
     self, Record, RecordError,
     mailbox::{MailboxName, ModSeq, Uid},
@@ -244,7 +244,7 @@ impl Damaged {
 pub struct Partition(u16);
 
 /// How many partitions a tenant has. This number is part of the store format.
-const PARTITIONS: u16 = 256;
+const PARTITIONS_PER_TENANT: u16 = 256;
 
 /// The pseudo-tenant of records that belong to the whole server, or must be unique over all tenants.
 pub const SYSTEM_TENANT: TenantId = TenantId::new(0);
@@ -256,7 +256,7 @@ impl Partition {
     /// The partition of an account and its mailboxes.
     #[must_use]
     pub fn of_account(account: AccountId) -> Self {
-        Self((crc32fast::hash(account.as_bytes()) % u32::from(PARTITIONS)) as u16)
+        Self((crc32fast::hash(account.as_bytes()) % u32::from(PARTITIONS_PER_TENANT)) as u16)
     }
 
     /// The partition of a message in the spool.
@@ -268,7 +268,7 @@ impl Partition {
     /// The partition of the messages that a node has accepted, and of the node's maintenance job.
     #[must_use]
     pub const fn of_node(node: NodeId) -> Self {
-        Self(node.get() % PARTITIONS)
+        Self(node.get() % PARTITIONS_PER_TENANT)
     }
 }
 
@@ -291,7 +291,7 @@ pub fn tenant_of(key: &[u8]) -> Option<TenantId> {
 }
 
 /// Returns the first key after all keys with this prefix; `None` if there is no such key.
-pub(crate) fn after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn first_key_after_prefix(prefix: &[u8]) -> Option<Vec<u8>> {
     let last = prefix.iter().rposition(|&byte| byte != u8::MAX)?;
     let mut after = prefix.get(..=last)?.to_vec();
     *after.last_mut()? += 1;
@@ -304,13 +304,13 @@ pub trait KeyPart: Sized {
     fn read(rest: &mut &[u8]) -> Option<Self>;
 }
 
-fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
+fn take_bytes<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
     let (part, others) = rest.split_first_chunk::<N>()?;
     *rest = others;
     Some(*part)
 }
 
-fn take_text<'k>(rest: &mut &'k [u8]) -> Option<&'k str> {
+fn take_remaining_text<'k>(rest: &mut &'k [u8]) -> Option<&'k str> {
     std::str::from_utf8(std::mem::take(rest)).ok()
 }
 
@@ -318,7 +318,7 @@ macro_rules! key_parts {
     ($($part:ty = |$octets:ident: $length:literal| $read:expr,)+) => {$(
         impl KeyPart for $part {
             fn read(rest: &mut &[u8]) -> Option<Self> {
-                take::<$length>(rest).map(|$octets| $read)
+                take_bytes::<$length>(rest).map(|$octets| $read)
             }
         }
     )+};
@@ -344,7 +344,7 @@ const _: () = assert!(ID_LENGTH == 16);
 
 impl KeyPart for String {
     fn read(rest: &mut &[u8]) -> Option<Self> {
-        take_text(rest).map(str::to_owned)
+        take_remaining_text(rest).map(str::to_owned)
     }
 }
 
@@ -356,7 +356,7 @@ impl KeyPart for DomainName {
 
 impl KeyPart for MailboxName {
     fn read(rest: &mut &[u8]) -> Option<Self> {
-        Self::new(take_text(rest)?).ok()
+        Self::new(take_remaining_text(rest)?).ok()
     }
 }
 

@@ -217,7 +217,7 @@ fn read_directory(
         return Err(NewerStoreError::Damaged(damage));
     }
 
-    let file_keys = BTreeSet::from_iter(files.iter().map(|(collection, id)| collection.item(*id)));
+    let file_keys = BTreeSet::from_iter(files.iter().map(|(collection, id)| collection.item_key(*id)));
     let is_wanted = |key: &Key| {
         key.space == Keyspace::Meta
             || AUDIT.has(key)
@@ -288,7 +288,7 @@ fn require_descent_from_backup(newer: &View, restored: &View, backup: u64) -> Re
 
     // After a restore, a store reuses sequence numbers for other changes, but it never reuses the ids in its audit log. So look
     // for the backup's last audit entry in the newer store.
-    let audit_log = AUDIT.of_tenant(SYSTEM_TENANT);
+    let audit_log = AUDIT.tenant_range(SYSTEM_TENANT);
     let is_continued = match restored.first_key(audit_log.clone())? {
         Some(last_entry) if newer.has(&last_entry)? => true,
         // The newer store lacks the backup's last audit entry. That is harmless only if the entry has expired, in which case no
@@ -311,7 +311,7 @@ fn require_intact_records(newer: &View) -> Result<(), NewerStoreError> {
     for table in ACCESS_TABLES {
         for row in table.rows(newer)? {
             let (key, value) = row?;
-            let checked = table.check(&key, &value);
+            let checked = table.check_row(&key, &value);
             checked.map_err(|damaged| NewerStoreError::Damaged(damaged.to_string()))?;
         }
     }

@@ -114,7 +114,7 @@ pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Res
     let view = rebuild.view();
     let mut writer = GroupWriter::new(engine);
 
-    for row in ACCOUNT_STATES.all(&view)? {
+    for row in ACCOUNT_STATES.records_of_all_tenants(&view)? {
         let (tenant, id, row) = row?;
         let modseq = ModSeq::new(row.modseq.get().saturating_add(advance.into()));
         let state = AccountState {
@@ -129,7 +129,7 @@ pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Res
 
     // Flush the accounts first, because each mailbox takes the new MODSEQ of its account.
     writer.flush()?;
-    for row in STATES.all(&view)? {
+    for row in STATES.records_of_all_tenants(&view)? {
         let (tenant, id, row) = row?;
         let account: Option<AccountState> = rebuild.get(&mailbox::account_state(tenant, row.owner))?;
         let modseq = account.map_or(row.highest_modseq, |account| account.modseq);
@@ -142,7 +142,7 @@ pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Res
         writer.put(MailboxKey::new(tenant, row.owner, id).state(), &state)?;
     }
 
-    for row in COLLECTION_STATES.all(&view)? {
+    for row in COLLECTION_STATES.records_of_all_tenants(&view)? {
         let (tenant, id, row) = row?;
         let modseq = ModSeq::new(row.modseq.get().saturating_add(advance.into()));
         let state = CollectionState {
@@ -151,7 +151,10 @@ pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Res
             floor: modseq,
             ..row
         };
-        writer.put(MailboxKey::new(tenant, row.owner, id).collection_state(), &state)?;
+        writer.put(
+            MailboxKey::new(tenant, row.owner, id).collection_state_key(),
+            &state,
+        )?;
     }
     writer.flush()
 }
@@ -233,7 +236,7 @@ impl Rebuild<'_> {
     fn remove_records_without_owner(&self, table: &TableId, owners: &TableId) -> Result<(), StoreError> {
         for key in table.keys(&self.view())? {
             let key = key?;
-            if !self.has(&owners.sibling(&key))? {
+            if !self.has(&owners.related_key(&key))? {
                 self.delete(key)?;
             }
         }
@@ -242,7 +245,7 @@ impl Rebuild<'_> {
 
     /// Counts the references from JMAP uploads to their blobs, and drops the uploads whose data is lost.
     fn count_references_of_uploads(&self) -> Result<(), StoreError> {
-        for row in UPLOADED_BLOBS.all(&self.view())? {
+        for row in UPLOADED_BLOBS.records_of_all_tenants(&self.view())? {
             let (tenant, account, UploadedBlobs(all)) = row?;
             let mut kept = Vec::new();
             for (blob, octets) in all {
@@ -257,7 +260,7 @@ impl Rebuild<'_> {
 
     /// Counts the references from archived messages to their blobs, and drops the messages whose data is lost.
     fn count_references_of_archives(&self) -> Result<(), StoreError> {
-        for row in ARCHIVED.all(&self.view())? {
+        for row in ARCHIVED.records_of_all_tenants(&self.view())? {
             let (tenant, id, row) = row?;
             if self
                 .add_blob_reference(tenant, row.blob, Some(row.octets))?
@@ -272,7 +275,7 @@ impl Rebuild<'_> {
 
     /// Counts the references from deleted but restorable messages to their blobs, and drops the messages whose data is lost.
     fn count_references_of_expunged(&self) -> Result<(), StoreError> {
-        for row in EXPUNGED.all(&self.view())? {
+        for row in EXPUNGED.records_of_all_tenants(&self.view())? {
             let (tenant, name, row) = row?;
             let bytes = row.size.saturating_sub(row.prefix.len() as u64);
             if self.add_blob_reference(tenant, row.blob, Some(bytes))?.is_none() {

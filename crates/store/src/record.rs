@@ -227,9 +227,9 @@ pub fn decode<R: Record>(octets: &[u8]) -> Result<R, RecordError> {
 /// Extracts the field `summary` from an encoded [`MessageSummary`](mailbox::MessageSummary) without copying it. The outer `None`
 /// means that the record is damaged.
 pub(crate) fn decode_summary(mut octets: Bytes) -> Option<Option<Bytes>> {
-    type Borrowed<'r> = (&'r [u8], mailbox::Parsed, Option<&'r [u8]>);
+    type BorrowedSummaryFields<'r> = (&'r [u8], mailbox::Parsed, Option<&'r [u8]>);
     let fields = verify_and_get_fields(&octets, mailbox::MessageSummary::VERSION).ok()?;
-    let Ok(((_, _, summary), [])) = postcard::take_from_bytes::<Borrowed<'_>>(fields) else {
+    let Ok(((_, _, summary), [])) = postcard::take_from_bytes::<BorrowedSummaryFields<'_>>(fields) else {
         return None;
     };
     let Some(length) = summary.map(<[u8]>::len) else {

@@ -66,7 +66,7 @@ fn is_in_encrypted_table(key: &Key) -> bool {
     match key.space {
         Keyspace::Meta => false,
         Keyspace::Blob => BLOBS.has(key),
-        _ => TableId::of(key).is_some_and(|table| !clear.contains(&table)),
+        _ => TableId::of_key(key).is_some_and(|table| !clear.contains(&table)),
     }
 }
 

@@ -295,7 +295,7 @@ impl Store {
                 .parse(&upload.bytes)
                 .is_none_or(|(_, id)| is_abandoned(id))
             {
-                let chunks = view.keys(CHUNKS.sibling(&upload).into_range());
+                let chunks = view.keys(CHUNKS.related_key(&upload).into_range());
                 let chunks = chunks.collect::<Result<_, _>>()?;
                 drop(self.enqueue(Task::Discard { upload, chunks }, 0));
                 discarded += 1;

@@ -134,22 +134,22 @@ impl Upgrade<'_> {
         // Collect the mailboxes from three tables, so that a mailbox and its owner are found even if one of its records is
         // damaged.
         let mut mailboxes = BTreeSet::new();
-        for row in STATES.all(&view)? {
+        for row in STATES.records_of_all_tenants(&view)? {
             let (tenant, id, state) = row?;
             mailboxes.insert(MailboxKey::new(tenant, state.owner, id));
         }
-        for row in MAILBOXES.all(&view)? {
+        for row in MAILBOXES.records_of_all_tenants(&view)? {
             let (tenant, id, mailbox) = row?;
             mailboxes.insert(MailboxKey::new(tenant, mailbox.owner, id));
         }
-        for row in TOMBSTONES.all(&view)? {
+        for row in TOMBSTONES.records_of_all_tenants(&view)? {
             let (tenant, id, rest) = row?;
             mailboxes.insert(MailboxKey::new(tenant, rest.owner, id));
         }
 
         for keys in mailboxes {
             let view = self.view();
-            let rows = &mut view.rows(keys.all(&MESSAGES));
+            let rows = &mut view.rows(keys.range_in(&MESSAGES));
             self.convert_rows(&MESSAGES, rows, |upgrade, rows| {
                 upgrade.convert_mailbox_page(&keys, rows)
             })?;

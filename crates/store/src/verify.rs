@@ -24,8 +24,8 @@ use self::mailboxes::MailboxContext;
 use crate::{
     engine::StoreError,
     key::{
-        Damaged, Key, KeyPart, KeyRange, Keyspace, PREFIX_OCTETS, Table, TableId, after_prefix, all_tables,
-        mailbox, trail::AUDIT,
+        Damaged, Key, KeyPart, KeyRange, Keyspace, PREFIX_OCTETS, Table, TableId, all_tables,
+        first_key_after_prefix, mailbox, trail::AUDIT,
     },
     record::{Record, state::Usage},
     view::View,
@@ -177,7 +177,7 @@ impl StoreCheck<'_> {
         // The remaining tables have no counters or indexes, so it is enough that their records can be decoded.
         for table in all_tables() {
             if !self.tables.contains(&**table) {
-                self.check_rows(table, &|_, key, value| Ok(table.check(&key.bytes, value)))?;
+                self.check_rows(table, &|_, key, value| Ok(table.check_row(&key.bytes, value)))?;
             }
         }
 
@@ -195,8 +195,8 @@ impl StoreCheck<'_> {
             while let Some(start) = from
                 && let Some(key) = self.view.first_key(KeyRange::all(space).starting(start))?
             {
-                from = after_prefix(key.bytes.get(..PREFIX_OCTETS).unwrap_or(&key.bytes));
-                if !TableId::of(&key).is_some_and(|table| self.tables.contains(&table)) {
+                from = first_key_after_prefix(key.bytes.get(..PREFIX_OCTETS).unwrap_or(&key.bytes));
+                if !TableId::of_key(&key).is_some_and(|table| self.tables.contains(&table)) {
                     self.report(Some(&key), "a record of an unknown kind".to_owned(), true);
                 }
             }

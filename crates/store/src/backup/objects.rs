@@ -119,7 +119,7 @@ impl<'b> ObjectRestorer<'b> {
         if self.usage.objects == 0 {
             return Ok(None);
         }
-        write(bucket::usage(), &self.usage).map(Some)
+        write(bucket::usage_key(), &self.usage).map(Some)
     }
 }
 

@@ -30,7 +30,7 @@ use crate::{
     key::{
         Key, KeyRange, Keyspace,
         blob::{CHUNKS, UPLOADS},
-        successor,
+        next_possible_key,
     },
     layout::{Layout, OpenError},
     record,
@@ -281,7 +281,10 @@ impl SnapshotBuilder {
     pub fn reuse(&mut self, name: &SegmentName) -> Result<bool, BackupError> {
         let Some(old) = &self.old else { return Ok(false) };
         let range = KeyRange::all(name.first.space).starting(name.first.bytes.clone());
-        match SnapshotSegment::read(&old.snapshot().into(), range.before(successor(&name.last))) {
+        match SnapshotSegment::read(
+            &old.snapshot().into(),
+            range.before(next_possible_key(&name.last)),
+        ) {
             Ok(Some(own)) if own.name.hash == name.hash => self.write(&own.octets).map(|()| true),
             Ok(_) | Err(_) => Ok(false),
         }

@@ -13,7 +13,7 @@ use crate::{
     record::{
         self,
         blob::BlobRow,
-        bucket::{ObjectContent, ObjectName, StoredObject, chunks_from},
+        bucket::{ObjectContent, ObjectName, StoredObject, chunk_numbers_of_object},
     },
     store::Store,
     view::View,
@@ -102,7 +102,7 @@ impl LoadedObject {
     #[must_use]
     pub fn estimate(view: &View, name: ObjectName) -> u64 {
         blob_row(view, name).map_or(0, |row| {
-            let chunks = chunks_from(name.first, &row).len() as u64;
+            let chunks = chunk_numbers_of_object(name.first, &row).len() as u64;
             row.octets * chunks / u64::from(row.chunks.max(1))
         })
     }
@@ -110,7 +110,7 @@ impl LoadedObject {
     /// Announces the reads that [`Self::pack`] will make for these objects, so that a remote engine can fetch them together.
     pub fn preload(view: &View, names: &[ObjectName]) {
         view.preload(names.iter().flat_map(|&name| {
-            let numbers = blob_row(view, name).map_or(0..0, |row| chunks_from(name.first, &row));
+            let numbers = blob_row(view, name).map_or(0..0, |row| chunk_numbers_of_object(name.first, &row));
             let chunks = numbers.map(move |number| blob::chunk(name.tenant, name.blob, number));
             chunks.chain([blob::blob(name.tenant, name.blob)])
         }));
@@ -125,7 +125,7 @@ impl LoadedObject {
         let blob = BlobRow { refs: 0, ..row };
 
         let mut chunks = Vec::new();
-        for chunk in chunks_from(name.first, &blob) {
+        for chunk in chunk_numbers_of_object(name.first, &blob) {
             let stored = view.get(&blob::chunk(tenant, id, chunk))?;
             let stored = stored.ok_or(BlobError::Missing { id, chunk })?;
             chunk::head(&stored).map_err(|why| BlobError::Damaged { id, chunk, why })?;

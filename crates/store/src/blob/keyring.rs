@@ -51,7 +51,7 @@ pub(crate) struct Keyring {
 pub(crate) fn key_records(view: &View) -> Result<BTreeMap<Key, Bytes>, StoreError> {
     let rows = WRAPPED_KEYS
         .rows(view)?
-        .chain(view.rows(ENCRYPTION_MARKS.of_tenant(SYSTEM_TENANT)));
+        .chain(view.rows(ENCRYPTION_MARKS.tenant_range(SYSTEM_TENANT)));
     let rows = rows.map(|row| row.map(|(key, value)| (Key::new(WRAPPED_KEYS.space, &*key), value)));
     rows.collect()
 }

@@ -65,7 +65,7 @@ impl BlobReader {
             whole.freeze()
         };
 
-        if !self.blob.has_checksum(blake3::hash(&whole).as_bytes()) {
+        if !self.blob.matches_checksum(blake3::hash(&whole).as_bytes()) {
             return Err(BlobError::Damaged {
                 id,
                 chunk: 0,

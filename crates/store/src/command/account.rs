@@ -23,7 +23,10 @@ use crate::{
         access::{ACCESS_HISTORIES, PASSKEYS, ROLES, SECOND_FACTORS},
         directory::{account, address, domain},
         logins::ACCOUNT_RESTRICTIONS,
-        mailbox::{MailboxKey, account_state, metadata, name, shared, subscriptions, tenant_state},
+        mailbox::{
+            MailboxKey, account_state, metadata_key, name, shared_mailboxes_key, subscriptions_key,
+            tenant_state,
+        },
         people::{SENDER_RULES, deleted_account, profile},
         recovery::RECOVERIES,
         restriction::{APP_PASSWORD_USES, RESTRICTED_CREDENTIALS},
@@ -137,7 +140,7 @@ impl CreateAccount {
 
         let subscribed = self.mailboxes.iter().filter(|mailbox| mailbox.subscribed);
         let subscribed = Subscriptions(subscribed.map(|mailbox| mailbox.name.clone()).collect());
-        tx.put(subscriptions(self.tenant, self.account), &subscribed)?;
+        tx.put(subscriptions_key(self.tenant, self.account), &subscribed)?;
         tx.put(account_state(self.tenant, self.account), &state)
     }
 }
@@ -215,9 +218,9 @@ impl DeleteAccount {
         super::outbox::delete_all(self.tenant, self.account, tx)?;
         super::correspondents::delete_all(self.tenant, self.account, tx)?;
         super::collection::delete_all(self.tenant, self.account, tx)?;
-        tx.delete(subscriptions(self.tenant, self.account));
-        tx.delete(shared(self.tenant, self.account));
-        tx.delete(metadata(self.tenant, self.account, None));
+        tx.delete(subscriptions_key(self.tenant, self.account));
+        tx.delete(shared_mailboxes_key(self.tenant, self.account));
+        tx.delete(metadata_key(self.tenant, self.account, None));
 
         let id = self.account.to_string();
         tx.delete(ACCESS_HISTORIES.named(self.tenant, &id));

@@ -21,7 +21,7 @@ use crate::{
     key::{
         Key,
         directory::ban as ban_key,
-        expunged::kept_mailbox,
+        expunged::kept_mailbox_key,
         mailbox::{MailboxKey, blob_tombstone},
         once,
         spool::message as message_key,
@@ -137,8 +137,8 @@ impl Reap {
         reap(&key, &mut rest, tx)?;
         if rest.messages == 0 && rest.vanished == 0 {
             tx.delete(key.tombstone());
-            if tx.exists(&kept_mailbox(&key))? {
-                tx.delete(kept_mailbox(&key));
+            if tx.exists(&kept_mailbox_key(&key))? {
+                tx.delete(kept_mailbox_key(&key));
             }
             return Ok(true);
         }

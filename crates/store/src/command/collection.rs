@@ -61,9 +61,11 @@ impl CreateCollection {
         check_limit("components", self.components.len(), MAX_COMPONENTS)?;
         check_properties(&self.properties, MAX_PROPERTY_OCTETS)?;
 
-        let mut list: CollectionList = tx.find(&keys::list(tenant, owner))?.unwrap_or_default();
+        let mut list: CollectionList = tx
+            .find(&keys::collection_list_key(tenant, owner))?
+            .unwrap_or_default();
         for &id in &list.own {
-            let other = tx.find_undamaged(&MailboxKey::new(tenant, owner, id).collection())?;
+            let other = tx.find_undamaged(&MailboxKey::new(tenant, owner, id).collection_key())?;
             let has_name =
                 |row: CollectionRow| row.name == self.name && row.kind.shares_names_with(self.kind);
             if id == key.mailbox || other.is_some_and(has_name) {
@@ -83,9 +85,9 @@ impl CreateCollection {
             shares: Default::default(),
             link: None,
         };
-        tx.put(keys::list(tenant, owner), &list)?;
-        tx.put(key.collection(), &row)?;
-        tx.put(key.collection_state(), &CollectionState::new(owner))?;
+        tx.put(keys::collection_list_key(tenant, owner), &list)?;
+        tx.put(key.collection_key(), &row)?;
+        tx.put(key.collection_state_key(), &CollectionState::new(owner))?;
 
         notify_list_change(key, &row, tx);
         Ok(Outcome::Done)
@@ -119,7 +121,7 @@ impl ChangeCollection {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let key = &self.collection;
         let mut open = OpenCollection::new(key, tx)?;
-        let mut row: CollectionRow = tx.get(&key.collection(), Rejected::NoSuchCollection)?;
+        let mut row: CollectionRow = tx.get(&key.collection_key(), Rejected::NoSuchCollection)?;
         notify_list_change(key, &row, tx);
 
         match &self.change {
@@ -135,7 +137,7 @@ impl ChangeCollection {
             CollectionChange::Share(grantee, access) => set_share(key, &mut row, *grantee, *access, tx)?,
             CollectionChange::Link(secret) => row.link = *secret,
             CollectionChange::Delete => {
-                let list_key = keys::list(key.tenant, key.account);
+                let list_key = keys::collection_list_key(key.tenant, key.account);
                 let mut list: CollectionList = tx.find(&list_key)?.unwrap_or_default();
                 list.own.remove(&key.mailbox);
                 tx.put(list_key, &list)?;
@@ -148,7 +150,7 @@ impl ChangeCollection {
             }
         }
 
-        tx.put(key.collection(), &row)?;
+        tx.put(key.collection_key(), &row)?;
         open.next_modseq()?;
         open.save(tx)?;
         Ok(Outcome::Done)
@@ -180,9 +182,11 @@ fn set_share(
 
     // Clean up while sharing changes: remove deleted collections from the list of the account that gets access (the grantee), and
     // deleted accounts from those that the collection is shared with.
-    let mut list: CollectionList = tx.find(&keys::list(tenant, grantee))?.unwrap_or_default();
+    let mut list: CollectionList = tx
+        .find(&keys::collection_list_key(tenant, grantee))?
+        .unwrap_or_default();
     for (owner, id) in std::mem::take(&mut list.shared) {
-        if id != key.mailbox && tx.exists(&MailboxKey::new(tenant, owner, id).collection_state())? {
+        if id != key.mailbox && tx.exists(&MailboxKey::new(tenant, owner, id).collection_state_key())? {
             list.shared.insert((owner, id));
         }
     }
@@ -208,7 +212,7 @@ fn set_share(
 
     let account = grantee;
     tx.notify(Change::CollectionList { tenant, account });
-    tx.put(keys::list(tenant, grantee), &list)
+    tx.put(keys::collection_list_key(tenant, grantee), &list)
 }
 
 /// Tells the owner and the grantees that their lists of collections have changed.
@@ -221,8 +225,8 @@ fn notify_list_change(key: &MailboxKey, row: &CollectionRow, tx: &mut Transactio
 
 /// Deletes the records of a collection itself, and leaves a tombstone for the removal of its items.
 fn delete(key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-    tx.delete(key.collection());
-    tx.delete(key.collection_state());
+    tx.delete(key.collection_key());
+    tx.delete(key.collection_state_key());
     tx.notify(Change::Collection(*key));
     tx.notify(Change::Tombstone(key.tenant));
     let owner = key.account;
@@ -238,13 +242,13 @@ pub(super) fn delete_all(
     account: AccountId,
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
-    let Some(list) = tx.find::<CollectionList>(&keys::list(tenant, account))? else {
+    let Some(list) = tx.find::<CollectionList>(&keys::collection_list_key(tenant, account))? else {
         return Ok(());
     };
 
     for id in list.own {
         let key = MailboxKey::new(tenant, account, id);
-        if let Some(row) = tx.find_undamaged(&key.collection())? {
+        if let Some(row) = tx.find_undamaged(&key.collection_key())? {
             notify_list_change(&key, &row, tx);
         }
         delete(&key, tx)?;
@@ -260,7 +264,7 @@ pub(super) fn delete_all(
         }
     }
 
-    tx.delete(keys::list(tenant, account));
+    tx.delete(keys::collection_list_key(tenant, account));
     tx.notify(Change::CollectionList { tenant, account });
     Ok(())
 }
@@ -278,7 +282,7 @@ pub(super) fn reap(
     };
 
     let key = MailboxKey::new(tenant, owner, id);
-    let prefixes = item_tables().map(|table| key.key(&table, [&[], &[]]));
+    let prefixes = item_tables().map(|table| key.build_key_in(&table, [&[], &[]]));
     for record in records {
         let is_within =
             |prefix: &Key| prefix.space == record.space && record.bytes.starts_with(&prefix.bytes);
@@ -311,13 +315,13 @@ pub(super) fn sweep(
 ) -> Result<(), Rejected> {
     let mut state = OpenCollection::new(key, tx)?.state;
     for &modseq in modseqs {
-        let removed: Option<RemovedItem> = tx.find(&key.removed_item(modseq))?;
+        let removed: Option<RemovedItem> = tx.find(&key.removed_item_key(modseq))?;
         if removed.is_some_and(|removed| removed.at < before) {
-            tx.delete(key.removed_item(modseq));
+            tx.delete(key.removed_item_key(modseq));
             state.floor = state.floor.max(modseq);
         }
     }
-    tx.put(key.collection_state(), &state)
+    tx.put(key.collection_state_key(), &state)
 }
 
 /// Tells the sessions of an account, on all nodes, to read its collections and devices again.

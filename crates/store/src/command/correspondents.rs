@@ -27,7 +27,7 @@ pub const REPLY_PROTOCOL: &str = "calendar-reply";
 
 /// The stored text of [`Mark::TooManyNewRecipients`], which says that recipients are held because the sender has written to too
 /// many new addresses.
-pub const TOO_MANY_NEW: &str = marks::TOO_MANY_NEW;
+pub const TOO_MANY_NEW: &str = marks::TOO_MANY_NEW_RECIPIENTS_TEXT;
 
 /// How many address digests each of an account's 256 records holds. The oldest digest is dropped first.
 const DIGESTS_PER_RECORD: usize = 16;

@@ -271,8 +271,8 @@ pub(crate) fn publish_collection_changes(tx: &mut Transaction<'_>) -> Result<(),
     for change in tx.changes() {
         match change {
             Change::Collection(key) if !last.contains_key(&(key.tenant, key.account, Some(key.mailbox))) => {
-                let row: Option<CollectionRow> = tx.find_undamaged(&key.collection())?;
-                let state: Option<CollectionState> = tx.find_undamaged(&key.collection_state())?;
+                let row: Option<CollectionRow> = tx.find_undamaged(&key.collection_key())?;
+                let state: Option<CollectionState> = tx.find_undamaged(&key.collection_state_key())?;
                 let Some((row, state)) = row.zip(state) else {
                     continue;
                 };

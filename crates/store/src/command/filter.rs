@@ -46,7 +46,7 @@ impl Train {
             return Err(Rejected::NoSuchAccount);
         }
 
-        let stored: Option<Training> = tx.find_undamaged(&model.training())?;
+        let stored: Option<Training> = tx.find_undamaged(&model.training_key())?;
         let mut training = stored.clone().unwrap_or_default();
         match &self.change {
             TrainingChange::Learn(messages) => {
@@ -69,7 +69,7 @@ impl Train {
         }
 
         training.revision = Some(tx.id);
-        tx.put(model.training(), &training)?;
+        tx.put(model.training_key(), &training)?;
         tx.notify(Change::Training(model, Box::new(training)));
         Ok(Outcome::Done)
     }
@@ -87,7 +87,7 @@ impl Train {
             tokens: tokens.clone(),
         };
 
-        let old: Option<TrainingEvent> = tx.find_undamaged(&self.model.event(*message))?;
+        let old: Option<TrainingEvent> = tx.find_undamaged(&self.model.training_event_key(*message))?;
         let new = match (label.source, old) {
             (LabelSource::Implicit { .. }, Some(_)) => return Ok(()),
             (LabelSource::Implicit { sender }, None) if !training.count_implicit(sender, tx.at) => {
@@ -110,15 +110,15 @@ impl Train {
         training: &mut Training,
         tx: &mut Transaction<'_>,
     ) -> Result<(), Rejected> {
-        let key = self.model.event(message);
+        let key = self.model.training_event_key(message);
         if let Some(old) = tx.find_undamaged::<TrainingEvent>(&key)? {
-            training.count(old.label, -1);
+            training.adjust_label_count(old.label, -1);
         }
         let Some(new) = new else {
             tx.delete(key);
             return Ok(());
         };
-        training.count(new.label, 1);
+        training.adjust_label_count(new.label, 1);
         tx.put(key, &new)
     }
 }

@@ -190,7 +190,7 @@ impl MoveItem {
             }
             check_limit("depth of folders", depth, MAX_DEPTH)?;
             ancestor = tx
-                .get::<Item>(&self.to.item(ancestor), CHANGED_CONCURRENTLY)?
+                .get::<Item>(&self.to.item_key(ancestor), CHANGED_CONCURRENTLY)?
                 .parent;
         }
 
@@ -215,7 +215,7 @@ pub(super) struct OpenCollection {
 
 impl OpenCollection {
     pub(super) fn new(key: &MailboxKey, tx: &Transaction<'_>) -> Result<Self, Rejected> {
-        let state: Option<CollectionState> = tx.find(&key.collection_state())?;
+        let state: Option<CollectionState> = tx.find(&key.collection_state_key())?;
         let state = state.filter(|state| state.owner == key.account);
         let state = state.ok_or(Rejected::NoSuchCollection)?;
         Ok(Self {
@@ -255,14 +255,14 @@ impl OpenCollection {
         check_limit("items", self.state.items as usize, MAX_ITEMS)?;
         item.modseq = self.next_modseq()?;
 
-        for entry in self.key.item_indexes(&item) {
+        for entry in self.key.item_index_keys(&item) {
             if tx.exists(&entry)? {
                 return Err(Rejected::Stale("another item has the name or the UID"));
             }
             tx.put(entry, &IndexedItem(item.id))?;
         }
         self.count_child(item.parent, 1, tx)?;
-        tx.put(self.key.item(item.id), &item)?;
+        tx.put(self.key.item_key(item.id), &item)?;
 
         Ok(Outcome::ItemWritten(WrittenItem {
             id: item.id,
@@ -276,15 +276,15 @@ impl OpenCollection {
     /// Deletes the record and the index entries of an item, and returns the item. The reference to the item's blob is not
     /// released.
     fn take(&mut self, version: ItemVersion, tx: &mut Transaction<'_>) -> Result<Item, Rejected> {
-        let item: Item = tx.get(&self.key.item(version.id), CHANGED_CONCURRENTLY)?;
+        let item: Item = tx.get(&self.key.item_key(version.id), CHANGED_CONCURRENTLY)?;
         if item.modseq != version.modseq {
             return Err(CHANGED_CONCURRENTLY);
         }
 
-        for entry in self.key.item_indexes(&item) {
+        for entry in self.key.item_index_keys(&item) {
             tx.delete(entry);
         }
-        tx.delete(self.key.item(item.id));
+        tx.delete(self.key.item_key(item.id));
         self.count_child(item.parent, -1, tx)?;
         self.state.items = self.state.items.saturating_sub(1);
         self.state.octets = self.state.octets.saturating_sub(item.octets());
@@ -295,10 +295,10 @@ impl OpenCollection {
         if parent == TOP {
             return Ok(());
         }
-        let folder: Option<Item> = tx.find(&self.key.item(parent))?;
+        let folder: Option<Item> = tx.find(&self.key.item_key(parent))?;
         let mut folder = folder.filter(|item| item.is_folder).ok_or(CHANGED_CONCURRENTLY)?;
         folder.children = folder.children.saturating_add_signed(more);
-        tx.put(self.key.item(parent), &folder)
+        tx.put(self.key.item_key(parent), &folder)
     }
 
     fn record_item_removal(&mut self, item: &Item, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
@@ -310,7 +310,7 @@ impl OpenCollection {
             at: tx.at,
             uid: item.uid.clone(),
         };
-        tx.put(self.key.removed_item(removed.modseq), &removed)
+        tx.put(self.key.removed_item_key(removed.modseq), &removed)
     }
 
     fn release_content(&self, item: &Item, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
@@ -326,7 +326,7 @@ impl OpenCollection {
         let before = self.octets_before;
         let after = self.state.octets;
 
-        tx.put(key.collection_state(), &self.state)?;
+        tx.put(key.collection_state_key(), &self.state)?;
         tx.notify(Change::Collection(*key));
         if before == after {
             return Ok(());

@@ -18,12 +18,12 @@ use crate::{
         rejected::Noun,
     },
     key::{
-        expunged::kept_mailbox,
-        mailbox::{MailboxKey, account_state, metadata, name},
+        expunged::kept_mailbox_key,
+        mailbox::{MailboxKey, account_state, metadata_key, name},
     },
     record::{
         mailbox::{
-            FIRST_MAILBOXES, MAX_MAILBOX_NAME_OCTETS, Mailbox, MailboxName, MailboxState, MailboxTombstone,
+            DEFAULT_MAILBOXES, MAX_MAILBOX_NAME_OCTETS, Mailbox, MailboxName, MailboxState, MailboxTombstone,
             ModSeq, Named, SpecialUse, Uid,
         },
         state::{AccountState, Usage},
@@ -71,7 +71,7 @@ impl NewMailbox {
                 subscribed: true,
             })
         };
-        ids.into_iter().zip(FIRST_MAILBOXES).filter_map(new).collect()
+        ids.into_iter().zip(DEFAULT_MAILBOXES).filter_map(new).collect()
     }
 }
 
@@ -244,7 +244,7 @@ impl DeleteMailbox {
         let kept = find_kept_mailbox(key, tx)?;
         let usage = delete_mailbox(key, &mailbox.name, account.modseq, tx)?;
         if let Some(kept) = kept.filter(|_| usage.messages > 0) {
-            tx.put(kept_mailbox(key), &kept)?;
+            tx.put(kept_mailbox_key(key), &kept)?;
         }
 
         account.usage = account.usage.minus(usage);
@@ -269,9 +269,9 @@ pub(super) fn delete_mailbox(
     tx.delete(key.mailbox());
     tx.delete(key.state());
     tx.delete(key.keywords());
-    tx.delete(key.acl());
-    tx.delete(key.recent());
-    tx.delete(metadata(key.tenant, key.account, Some(key.mailbox)));
+    tx.delete(key.acl_key());
+    tx.delete(key.recent_uid_key());
+    tx.delete(metadata_key(key.tenant, key.account, Some(key.mailbox)));
 
     if state.usage.messages > 0 || state.vanished > 0 {
         let tombstone = MailboxTombstone {

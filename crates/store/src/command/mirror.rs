@@ -55,7 +55,7 @@ impl AlignMailbox {
             state.uid_validity = uid_validity;
             if state.usage.messages == 0 {
                 state.uid_next = Uid::new(1);
-                tx.delete(key.recent());
+                tx.delete(key.recent_uid_key());
             }
         }
         state.uid_next = state.uid_next.max(self.uid_next);

@@ -39,13 +39,13 @@ pub enum Offload {
 impl Offload {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         match self {
-            Self::Begin(name) => tx.put(bucket::pending(name), name)?,
+            Self::Begin(name) => tx.put(bucket::pending_object_key(name), name)?,
             Self::Finish(object) if may_be_unencrypted(object, tx)? => abandon(&object.name, tx)?,
             Self::Finish(object) => finish(object, tx)?,
             Self::Replace(object) => replace(object, tx)?,
-            Self::Abandon(name) if tx.exists(&bucket::pending(name))? => abandon(name, tx)?,
+            Self::Abandon(name) if tx.exists(&bucket::pending_object_key(name))? => abandon(name, tx)?,
             Self::Abandon(_) => {}
-            Self::Forget(since, name) => tx.delete(bucket::unused(*since, name)),
+            Self::Forget(since, name) => tx.delete(bucket::unused_object_key(*since, name)),
         }
         Ok(Outcome::Done)
     }
@@ -61,38 +61,39 @@ fn may_be_unencrypted(object: &StoredObject, tx: &Transaction<'_>) -> Result<boo
 }
 
 fn replace(object: &StoredObject, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-    if !tx.exists(&bucket::pending(&object.name))? {
+    if !tx.exists(&bucket::pending_object_key(&object.name))? {
         return Err(Rejected::Stale("the upload was abandoned"));
     }
     // Release the old S3 object only if the blob still exists. The object of a deleted blob is left to garbage collection, which
     // removes it together with the blob's chunks.
     if tx.exists(&blob::blob(object.name.tenant, object.name.blob))? {
-        release_object(bucket::used(&object.name), tx)?;
+        release_object(bucket::used_object_key(&object.name), tx)?;
     }
     finish(object, tx)
 }
 
 fn finish(object: &StoredObject, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     let name = &object.name;
-    let is_needed = tx.exists(&blob::blob(name.tenant, name.blob))? && !tx.exists(&bucket::used(name))?;
-    if !is_needed || !tx.exists(&bucket::pending(name))? {
+    let is_needed =
+        tx.exists(&blob::blob(name.tenant, name.blob))? && !tx.exists(&bucket::used_object_key(name))?;
+    if !is_needed || !tx.exists(&bucket::pending_object_key(name))? {
         return abandon(name, tx);
     }
 
-    tx.delete(bucket::pending(name));
+    tx.delete(bucket::pending_object_key(name));
     for chunk in object.chunks() {
         tx.delete(blob::chunk(name.tenant, name.blob, chunk));
     }
-    tx.put(bucket::used(name), object)?;
-    tx.put(bucket::usage(), &read_usage(tx)?.plus(object))
+    tx.put(bucket::used_object_key(name), object)?;
+    tx.put(bucket::usage_key(), &read_usage(tx)?.plus(object))
 }
 
 /// Ends a pending upload, and marks its object as unused unless that object is in use.
 fn abandon(name: &ObjectName, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-    tx.delete(bucket::pending(name));
-    match tx.find::<StoredObject>(&bucket::used(name))? {
+    tx.delete(bucket::pending_object_key(name));
+    match tx.find::<StoredObject>(&bucket::used_object_key(name))? {
         Some(used) if used.name == *name => Ok(()),
-        _ => tx.put(bucket::unused(tx.at, name), name),
+        _ => tx.put(bucket::unused_object_key(tx.at, name), name),
     }
 }
 
@@ -103,13 +104,13 @@ pub(super) fn release_object(key: Key, tx: &mut Transaction<'_>) -> Result<(), R
         return Ok(());
     }
     if let Some(object) = tx.find_undamaged::<StoredObject>(&key)? {
-        tx.put(bucket::unused(tx.at, &object.name), &object.name)?;
-        tx.put(bucket::usage(), &read_usage(tx)?.minus(&object))?;
+        tx.put(bucket::unused_object_key(tx.at, &object.name), &object.name)?;
+        tx.put(bucket::usage_key(), &read_usage(tx)?.minus(&object))?;
     }
     tx.delete(key);
     Ok(())
 }
 
 fn read_usage(tx: &Transaction<'_>) -> Result<BucketUsage, Rejected> {
-    Ok(tx.find_undamaged(&bucket::usage())?.unwrap_or_default())
+    Ok(tx.find_undamaged(&bucket::usage_key())?.unwrap_or_default())
 }

@@ -262,7 +262,7 @@ impl ChangeOutbox {
         publish_received_for(tenant, id, to, false, tx)?;
 
         for (number, mut recipient) in recipients {
-            let Some(mut due) = DueKey::of(id, number, message.priority, &recipient) else {
+            let Some(mut due) = DueKey::for_recipient(id, number, message.priority, &recipient) else {
                 continue;
             };
             tx.delete(due.key(tenant));

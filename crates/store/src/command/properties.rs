@@ -43,7 +43,7 @@ impl Subscribe {
         let account = self.account;
         require_account(tenant, account, tx)?;
 
-        let key = keys::subscriptions(tenant, account);
+        let key = keys::subscriptions_key(tenant, account);
         let mut names: Subscriptions = tx.find(&key)?.unwrap_or_default();
         let is_changed = if self.subscribed {
             names.0.insert(self.name.clone())
@@ -92,7 +92,7 @@ impl SetAcl {
         }
         check_limit("accounts with rights", acl.0.len(), MAX_GRANTEES)?;
 
-        tx.put(key.acl(), &acl)?;
+        tx.put(key.acl_key(), &acl)?;
         update_shared_mailbox_index(key, self.grantee, rights != Rights::NONE, tx)?;
         let account = key.account;
         tx.notify(Change::MailboxList { tenant, account });
@@ -115,13 +115,13 @@ pub(super) fn inherit_acl(
     for &grantee in acl.0.keys() {
         update_shared_mailbox_index(key, grantee, true, tx)?;
     }
-    tx.put(key.acl(), &acl)
+    tx.put(key.acl_key(), &acl)
 }
 
 /// Reads the ACL of a mailbox, and leaves out the entries of deleted accounts.
 fn read_acl(key: &MailboxKey, tx: &Transaction<'_>) -> Result<Acl, Rejected> {
     let mut current = Acl::default();
-    for (grantee, rights) in tx.find::<Acl>(&key.acl())?.unwrap_or_default().0 {
+    for (grantee, rights) in tx.find::<Acl>(&key.acl_key())?.unwrap_or_default().0 {
         if grantee == ANYONE || tx.exists(&account_state(key.tenant, grantee))? {
             current.0.insert(grantee, rights);
         }
@@ -137,7 +137,9 @@ fn update_shared_mailbox_index(
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
     let tenant = key.tenant;
-    let mut shared: SharedMailboxes = tx.find(&keys::shared(tenant, account))?.unwrap_or_default();
+    let mut shared: SharedMailboxes = tx
+        .find(&keys::shared_mailboxes_key(tenant, account))?
+        .unwrap_or_default();
     if is_shared {
         shared.0.insert((key.account, key.mailbox));
     } else {
@@ -154,7 +156,7 @@ fn update_shared_mailbox_index(
     }
     check_limit("mailboxes shared with one account", shared.0.len(), MAX_SHARED)?;
     tx.notify(Change::MailboxList { tenant, account });
-    tx.put(keys::shared(tenant, account), &shared)
+    tx.put(keys::shared_mailboxes_key(tenant, account), &shared)
 }
 
 /// Notifies the accounts that these mailboxes are shared with.
@@ -166,7 +168,7 @@ pub(super) fn notify_grantees(
 ) -> Result<(), Rejected> {
     let mut grantees = BTreeSet::new();
     for mailbox in mailboxes {
-        let acl: Option<Acl> = tx.find_undamaged(&MailboxKey::new(tenant, owner, mailbox).acl())?;
+        let acl: Option<Acl> = tx.find_undamaged(&MailboxKey::new(tenant, owner, mailbox).acl_key())?;
         grantees.extend(acl.unwrap_or_default().0.into_keys());
     }
     for account in grantees {
@@ -223,7 +225,7 @@ impl SetMetadata {
             return Err(Rejected::NotPermitted("the user has no rights"));
         }
 
-        let key = keys::metadata(tenant, account, self.mailbox);
+        let key = keys::metadata_key(tenant, account, self.mailbox);
         let Metadata(mut by_user) = tx.find(&key)?.unwrap_or_default();
 
         for (name, value) in &self.entries {
@@ -264,9 +266,11 @@ impl MarkRecent {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let uid_next = mailbox_state(&self.mailbox, tx)?.uid_next;
         let mark = self.up_to.min(Uid::new(uid_next.get().saturating_sub(1)));
-        let RecentMark(previous) = tx.find_undamaged(&self.mailbox.recent())?.unwrap_or_default();
+        let RecentMark(previous) = tx
+            .find_undamaged(&self.mailbox.recent_uid_key())?
+            .unwrap_or_default();
         if mark > previous {
-            tx.put(self.mailbox.recent(), &RecentMark(mark))?;
+            tx.put(self.mailbox.recent_uid_key(), &RecentMark(mark))?;
         }
         Ok(Outcome::MarkedRecent { previous })
     }

@@ -93,11 +93,13 @@ impl ChangeScripts {
         let account = self.account;
         require_account(tenant, account, tx)?;
 
-        let list: ScriptList = tx.find(&keys::list(tenant, account))?.unwrap_or_default();
+        let list: ScriptList = tx
+            .find(&keys::script_list_key(tenant, account))?
+            .unwrap_or_default();
         let list = self.change.applied_to(list)?;
-        tx.put(keys::list(tenant, account), &list)?;
+        tx.put(keys::script_list_key(tenant, account), &list)?;
 
-        let key = |name| keys::source(tenant, account, name);
+        let key = |name| keys::script_source_key(tenant, account, name);
         match &self.change {
             ScriptChange::Put { name, source, .. } => tx.put(key(name), &ScriptSource(source.clone()))?,
             ScriptChange::Activate(_) => {}
@@ -146,7 +148,7 @@ impl SetMailRules {
         check_limit("the number of rules", self.new.rules.len(), MAX_RULES)?;
         check_limit("the size of the rules", self.new.source.len(), MAX_SCRIPT_OCTETS)?;
 
-        let key = keys::rules(self.tenant, self.account);
+        let key = keys::mail_rules_key(self.tenant, self.account);
         if self.old != tx.find(&key)?.unwrap_or_default() {
             return Err(Rejected::Stale("the rules were changed at the same time"));
         }
@@ -168,12 +170,12 @@ pub(super) fn delete_all(
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
     let list: ScriptList = tx
-        .find_undamaged(&keys::list(tenant, account))?
+        .find_undamaged(&keys::script_list_key(tenant, account))?
         .unwrap_or_default();
     for name in &list.names {
-        tx.delete(keys::source(tenant, account, name));
+        tx.delete(keys::script_source_key(tenant, account, name));
     }
-    tx.delete(keys::list(tenant, account));
-    tx.delete(keys::rules(tenant, account));
+    tx.delete(keys::script_list_key(tenant, account));
+    tx.delete(keys::mail_rules_key(tenant, account));
     Ok(())
 }

@@ -360,6 +360,6 @@ impl PendingRecipient {
     }
 
     fn due_key(&self) -> Option<DueKey> {
-        DueKey::of(self.id, self.number, self.message.priority, &self.recipient)
+        DueKey::for_recipient(self.id, self.number, self.message.priority, &self.recipient)
     }
 }

@@ -586,7 +586,7 @@ fn grantees_are_notified_and_deleted_mailboxes_leave_their_index() {
         limits: Limits::default(),
         mailboxes: vec![new_mailbox(9, "INBOX")],
     }));
-    let index = key::mailbox::shared(tenant, grantee);
+    let index = key::mailbox::shared_mailboxes_key(tenant, grantee);
     let deleted = (0..MAX_SHARED).map(|number| (account(), mailbox(100 + number)));
     map.rows.insert(
         index.clone(),

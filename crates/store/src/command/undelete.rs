@@ -5,7 +5,7 @@ use super::references::release_blob;
 use crate::{
     apply::{Rejected, Transaction},
     key::{
-        expunged::{EXPUNGED, keeps_expunged, kept_mailbox, name},
+        expunged::{EXPUNGED, keeps_expunged, kept_mailbox_key, name},
         mailbox::{MailboxKey, account_state},
     },
     record::{
@@ -40,7 +40,7 @@ pub(super) fn find_kept_deleted_mailbox(
     if !tx.exists(&account_state(key.tenant, key.account))? {
         return Ok(None);
     }
-    tx.find_undamaged(&kept_mailbox(key))
+    tx.find_undamaged(&kept_mailbox_key(key))
 }
 
 /// Keeps a message that is being expunged, so that it can be restored. The new record takes over the message's blob reference.

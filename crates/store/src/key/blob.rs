@@ -25,16 +25,20 @@ pub fn blob(tenant: TenantId, blob: BlobId) -> Key {
 /// Returns the key of one chunk of a blob.
 #[must_use]
 pub fn chunk(tenant: TenantId, blob: BlobId, number: u32) -> Key {
-    CHUNKS.key(tenant, partition(blob), &[blob.as_bytes(), &number.to_be_bytes()])
+    CHUNKS.key(
+        tenant,
+        partition_of_chunks(blob),
+        &[blob.as_bytes(), &number.to_be_bytes()],
+    )
 }
 
 /// Returns the key of the marker record that exists while a blob's upload is in progress.
 #[must_use]
 pub fn upload(tenant: TenantId, blob: BlobId) -> Key {
-    UPLOADS.key(tenant, partition(blob), &[blob.as_bytes()])
+    UPLOADS.key(tenant, partition_of_chunks(blob), &[blob.as_bytes()])
 }
 
 /// Returns the partition of a blob's chunks, which is that of the node that wrote them.
-const fn partition(blob: BlobId) -> Partition {
+const fn partition_of_chunks(blob: BlobId) -> Partition {
     Partition::of_message(message::id::MessageId::new(blob.id()))
 }

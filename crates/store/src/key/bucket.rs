@@ -35,15 +35,15 @@ pub fn object(tenant: TenantId, blob: BlobId, chunk: u32) -> Key {
     )
 }
 
-pub(crate) fn used(name: &ObjectName) -> Key {
+pub(crate) fn used_object_key(name: &ObjectName) -> Key {
     object(name.tenant, name.blob, name.first)
 }
 
-pub(crate) fn pending(name: &ObjectName) -> Key {
+pub(crate) fn pending_object_key(name: &ObjectName) -> Key {
     PENDING_OBJECTS.key(SYSTEM_TENANT, Partition::OF_TENANT, &[name.upload.as_bytes()])
 }
 
-pub(crate) fn unused(since: Timestamp, name: &ObjectName) -> Key {
+pub(crate) fn unused_object_key(since: Timestamp, name: &ObjectName) -> Key {
     let since = since.as_millis().to_be_bytes();
     UNUSED_OBJECTS.key(
         SYSTEM_TENANT,
@@ -52,6 +52,6 @@ pub(crate) fn unused(since: Timestamp, name: &ObjectName) -> Key {
     )
 }
 
-pub(crate) fn usage() -> Key {
+pub(crate) fn usage_key() -> Key {
     BUCKET_USAGE.key(SYSTEM_TENANT, Partition::OF_TENANT, &[])
 }

@@ -52,7 +52,7 @@ pub(crate) fn item_tables() -> [TableId; 5] {
     [*ITEMS, *ITEM_NAMES, *ITEM_UIDS, *ITEM_CHANGES, *REMOVED_ITEMS]
 }
 
-pub(crate) fn list(tenant: TenantId, account: AccountId) -> Key {
+pub(crate) fn collection_list_key(tenant: TenantId, account: AccountId) -> Key {
     COLLECTION_LISTS.key(tenant, Partition::of_account(account), &[account.as_bytes()])
 }
 
@@ -62,42 +62,42 @@ pub(crate) fn tombstone(tenant: TenantId, collection: MailboxId) -> Key {
 }
 
 impl MailboxKey {
-    pub(crate) fn collection(&self) -> Key {
-        self.key(&COLLECTIONS, [&[], &[]])
+    pub(crate) fn collection_key(&self) -> Key {
+        self.build_key_in(&COLLECTIONS, [&[], &[]])
     }
 
-    pub(crate) fn collection_state(&self) -> Key {
-        self.key(&COLLECTION_STATES, [&[], &[]])
+    pub(crate) fn collection_state_key(&self) -> Key {
+        self.build_key_in(&COLLECTION_STATES, [&[], &[]])
     }
 
-    pub(crate) fn item(&self, id: Uid) -> Key {
-        self.key(&ITEMS, [&id.get().to_be_bytes(), &[]])
+    pub(crate) fn item_key(&self, id: Uid) -> Key {
+        self.build_key_in(&ITEMS, [&id.get().to_be_bytes(), &[]])
     }
 
-    pub(crate) fn item_name(&self, parent: Uid, name: &str) -> Key {
-        self.key(&ITEM_NAMES, [&parent.get().to_be_bytes(), name.as_bytes()])
+    pub(crate) fn item_name_key(&self, parent: Uid, name: &str) -> Key {
+        self.build_key_in(&ITEM_NAMES, [&parent.get().to_be_bytes(), name.as_bytes()])
     }
 
-    pub(crate) fn item_uid(&self, uid: &str) -> Key {
-        self.key(&ITEM_UIDS, [uid.as_bytes(), &[]])
+    pub(crate) fn item_uid_key(&self, uid: &str) -> Key {
+        self.build_key_in(&ITEM_UIDS, [uid.as_bytes(), &[]])
     }
 
-    pub(crate) fn item_change(&self, modseq: ModSeq) -> Key {
-        self.key(&ITEM_CHANGES, [&modseq.get().to_be_bytes(), &[]])
+    pub(crate) fn item_change_key(&self, modseq: ModSeq) -> Key {
+        self.build_key_in(&ITEM_CHANGES, [&modseq.get().to_be_bytes(), &[]])
     }
 
-    pub(crate) fn removed_item(&self, modseq: ModSeq) -> Key {
-        self.key(&REMOVED_ITEMS, [&modseq.get().to_be_bytes(), &[]])
+    pub(crate) fn removed_item_key(&self, modseq: ModSeq) -> Key {
+        self.build_key_in(&REMOVED_ITEMS, [&modseq.get().to_be_bytes(), &[]])
     }
 
     /// Returns the keys of the index entries that point to an item: by name, by MODSEQ, and by UID if the item has one.
-    pub(crate) fn item_indexes(&self, item: &Item) -> impl Iterator<Item = Key> + use<> {
+    pub(crate) fn item_index_keys(&self, item: &Item) -> impl Iterator<Item = Key> + use<> {
         let always = [
-            self.item_name(item.parent, &item.name),
-            self.item_change(item.modseq),
+            self.item_name_key(item.parent, &item.name),
+            self.item_change_key(item.modseq),
         ];
         always
             .into_iter()
-            .chain(item.uid.as_ref().map(|uid| self.item_uid(uid)))
+            .chain(item.uid.as_ref().map(|uid| self.item_uid_key(uid)))
     }
 }

@@ -5,7 +5,7 @@ use message::{
     id::{AccountId, NodeId, TenantId},
 };
 
-use super::{Key, KeyPart, Partition, SYSTEM_TENANT, Table, tables, take};
+use super::{Key, KeyPart, Partition, SYSTEM_TENANT, Table, tables, take_bytes};
 use crate::record::{
     ban::{Ban, Network},
     directory::{Account, Address, Claim, DecoyKey, Domain, Tenant},
@@ -85,7 +85,7 @@ pub fn decoy_key() -> Key {
 /// Returns the key of a network's ban.
 #[must_use]
 pub fn ban(network: &Network) -> Key {
-    let (octets, bits) = network.parts();
+    let (octets, bits) = network.octets_and_prefix();
     BANS.key(SYSTEM_TENANT, Partition::OF_TENANT, &[&octets, &[bits]])
 }
 
@@ -97,8 +97,8 @@ pub fn maintenance_job(node: NodeId) -> Key {
 
 impl KeyPart for Network {
     fn read(rest: &mut &[u8]) -> Option<Self> {
-        let octets = take::<16>(rest)?;
-        let [bits] = take::<1>(rest)?;
-        Self::from_parts(octets, bits)
+        let octets = take_bytes::<16>(rest)?;
+        let [bits] = take_bytes::<1>(rest)?;
+        Self::from_octets_and_prefix(octets, bits)
     }
 }

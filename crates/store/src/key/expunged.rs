@@ -24,7 +24,7 @@ pub fn name(mailbox: &MailboxKey, uid: Uid, at: Timestamp) -> String {
     format!("{account}/{:012x}-{mailbox}-{:08x}", at.as_millis(), uid.get())
 }
 
-pub(crate) fn kept_mailbox(mailbox: &MailboxKey) -> Key {
+pub(crate) fn kept_mailbox_key(mailbox: &MailboxKey) -> Key {
     KEPT_MAILBOXES.named(mailbox.tenant, &mailbox.mailbox.to_string())
 }
 

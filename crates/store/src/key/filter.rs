@@ -29,12 +29,12 @@ impl ModelKey {
         account: AccountId::from_bytes([0; 16]),
     };
 
-    pub(crate) fn training(self) -> Key {
+    pub(crate) fn training_key(self) -> Key {
         TRAININGS.named(self.tenant, &self.account.to_string())
     }
 
     /// Returns the prefix of the keys of this model's training examples (labelled messages).
-    pub(crate) fn events(self) -> Key {
+    pub(crate) fn training_events_prefix(self) -> Key {
         TRAINING_EVENTS.key(
             self.tenant,
             Partition::of_account(self.account),
@@ -42,8 +42,8 @@ impl ModelKey {
         )
     }
 
-    pub(crate) fn event(self, message: MessageId) -> Key {
-        let mut key = self.events();
+    pub(crate) fn training_event_key(self, message: MessageId) -> Key {
+        let mut key = self.training_events_prefix();
         key.bytes.extend(inverted(message).as_bytes());
         key
     }

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 
 use message::id::{AccountId, BlobId, MailboxId, TenantId};
 
-use super::{Key, KeyRange, Partition, Table, TableId, successor, tables};
+use super::{Key, KeyRange, Partition, Table, TableId, next_possible_key, tables};
 pub use crate::record::mailbox_key::MailboxKey;
 use crate::record::{
     mailbox::{
@@ -69,17 +69,17 @@ pub fn account_state(tenant: TenantId, account: AccountId) -> Key {
 }
 
 /// Returns the key of an account's subscriptions.
-pub(crate) fn subscriptions(tenant: TenantId, account: AccountId) -> Key {
+pub(crate) fn subscriptions_key(tenant: TenantId, account: AccountId) -> Key {
     SUBSCRIPTIONS.key(tenant, Partition::of_account(account), &[account.as_bytes()])
 }
 
 /// Returns the key of the index of mailboxes that are shared with an account.
-pub(crate) fn shared(tenant: TenantId, account: AccountId) -> Key {
+pub(crate) fn shared_mailboxes_key(tenant: TenantId, account: AccountId) -> Key {
     SHARED.key(tenant, Partition::of_account(account), &[account.as_bytes()])
 }
 
 /// Returns the key of the IMAP metadata of an account, or of one of its mailboxes.
-pub(crate) fn metadata(tenant: TenantId, account: AccountId, mailbox: Option<MailboxId>) -> Key {
+pub(crate) fn metadata_key(tenant: TenantId, account: AccountId, mailbox: Option<MailboxId>) -> Key {
     let partition = Partition::of_account(account);
     match mailbox {
         Some(mailbox) => MAILBOX_METADATA.key(tenant, partition, &[mailbox.as_bytes()]),
@@ -95,7 +95,7 @@ pub fn name(tenant: TenantId, account: AccountId, name: &MailboxName) -> Key {
 }
 
 /// Returns the range of keys with the names of all mailboxes of an account.
-pub(crate) fn names(tenant: TenantId, account: AccountId) -> KeyRange {
+pub(crate) fn mailbox_names_range(tenant: TenantId, account: AccountId) -> KeyRange {
     NAMES
         .key(tenant, Partition::of_account(account), &[account.as_bytes()])
         .into_range()
@@ -125,75 +125,75 @@ impl MailboxKey {
     }
 
     /// Builds a key in `table` from this mailbox's id, followed by `parts`.
-    pub(crate) fn key(&self, table: &TableId, parts: [&[u8]; 2]) -> Key {
+    pub(crate) fn build_key_in(&self, table: &TableId, parts: [&[u8]; 2]) -> Key {
         let [first, second] = parts;
         let partition = Partition::of_account(self.account);
         table.key(self.tenant, partition, &[self.mailbox.as_bytes(), first, second])
     }
 
     /// The keys of all records of this mailbox in a table.
-    pub(crate) fn all(&self, table: &TableId) -> KeyRange {
-        self.key(table, [&[], &[]]).into_range()
+    pub(crate) fn range_in(&self, table: &TableId) -> KeyRange {
+        self.build_key_in(table, [&[], &[]]).into_range()
     }
 
     /// The keys of the messages with these UIDs in a table.
-    pub(crate) fn uids(&self, table: &TableId, uids: &RangeInclusive<Uid>) -> KeyRange {
-        let key = |uid: &Uid| self.key(table, [&uid.get().to_be_bytes(), &[]]).bytes;
+    pub(crate) fn uid_range_in(&self, table: &TableId, uids: &RangeInclusive<Uid>) -> KeyRange {
+        let key = |uid: &Uid| self.build_key_in(table, [&uid.get().to_be_bytes(), &[]]).bytes;
         let first = key(uids.start());
-        let end = successor(&key(uids.end()));
+        let end = next_possible_key(&key(uids.end()));
         KeyRange::all(table.space).starting(first).before(end)
     }
 
     /// Returns the key of the record with the mailbox's name and owner.
     #[must_use]
     pub fn mailbox(&self) -> Key {
-        self.key(&MAILBOXES, [&[], &[]])
+        self.build_key_in(&MAILBOXES, [&[], &[]])
     }
 
     /// Returns the key of the mailbox's counters.
     #[must_use]
     pub fn state(&self) -> Key {
-        self.key(&STATES, [&[], &[]])
+        self.build_key_in(&STATES, [&[], &[]])
     }
 
     /// Returns the key of the message with this UID.
     #[must_use]
     pub fn message(&self, uid: Uid) -> Key {
-        self.key(&MESSAGES, [&uid.get().to_be_bytes(), &[]])
+        self.build_key_in(&MESSAGES, [&uid.get().to_be_bytes(), &[]])
     }
 
     /// Returns the key of the summary of the message with this UID.
     #[must_use]
     pub fn summary(&self, uid: Uid) -> Key {
-        self.key(&SUMMARIES, [&uid.get().to_be_bytes(), &[]])
+        self.build_key_in(&SUMMARIES, [&uid.get().to_be_bytes(), &[]])
     }
 
     /// Returns the key of the mailbox's list of keywords.
     #[must_use]
     pub fn keywords(&self) -> Key {
-        self.key(&KEYWORDS, [&[], &[]])
+        self.build_key_in(&KEYWORDS, [&[], &[]])
     }
 
     /// Returns the key of the mailbox's access control list.
-    pub(crate) fn acl(&self) -> Key {
-        self.key(&ACLS, [&[], &[]])
+    pub(crate) fn acl_key(&self) -> Key {
+        self.build_key_in(&ACLS, [&[], &[]])
     }
 
     /// Returns the key of the record with the highest UID that the mailbox has reported as `\Recent`.
-    pub(crate) fn recent(&self) -> Key {
-        self.key(&RECENT_MARKS, [&[], &[]])
+    pub(crate) fn recent_uid_key(&self) -> Key {
+        self.build_key_in(&RECENT_MARKS, [&[], &[]])
     }
 
     /// Returns the key of a message's entry in the index of messages whose flags have changed.
     #[must_use]
     pub fn changed(&self, modseq: ModSeq, uid: Uid) -> Key {
-        self.key(&CHANGED, [&modseq.get().to_be_bytes(), &uid.get().to_be_bytes()])
+        self.build_key_in(&CHANGED, [&modseq.get().to_be_bytes(), &uid.get().to_be_bytes()])
     }
 
     /// Returns the key of the record of UIDs that were expunged at a MODSEQ.
     #[must_use]
     pub fn vanished(&self, modseq: ModSeq) -> Key {
-        self.key(&VANISHED, [&modseq.get().to_be_bytes(), &[]])
+        self.build_key_in(&VANISHED, [&modseq.get().to_be_bytes(), &[]])
     }
 
     /// Returns the key of the tombstone that the mailbox leaves when it is deleted.

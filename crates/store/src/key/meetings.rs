@@ -15,15 +15,15 @@ tables! {
 /// Returns the name of a meeting's record: the id of the account, a slash, and a hash of the meeting's UID.
 #[must_use]
 pub fn meeting_name(account: AccountId, uid: &str) -> String {
-    format!("{account}/{}", hash(uid))
+    format!("{account}/{}", hash_as_hex(uid))
 }
 
 /// Returns the prefix of the names of all records for a former address: a hash of the address, and a slash.
 #[must_use]
 pub fn former_address_prefix(address: &EmailAddress) -> String {
-    format!("{}/", hash(&address.lookup_key()))
+    format!("{}/", hash_as_hex(&address.lookup_key()))
 }
 
-fn hash(text: &str) -> String {
+fn hash_as_hex(text: &str) -> String {
     format!("{:.32}", blake3::hash(text.as_bytes()).to_hex().as_str())
 }

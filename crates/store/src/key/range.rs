@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use super::{Key, Keyspace, after_prefix};
+use super::{Key, Keyspace, first_key_after_prefix};
 
 /// The keys of one keyspace from a first key up to, but not including, an end.
 #[derive(Clone, Debug)]
@@ -24,7 +24,7 @@ impl KeyRange {
     #[must_use]
     pub fn prefix(space: Keyspace, prefix: impl Into<Vec<u8>>) -> Self {
         let start = prefix.into();
-        let end = after_prefix(&start);
+        let end = first_key_after_prefix(&start);
         Self { space, start, end }
     }
 
@@ -39,7 +39,7 @@ impl KeyRange {
     #[must_use]
     pub fn after(self, key: Option<&[u8]>) -> Self {
         match key {
-            Some(key) => self.starting(successor(key)),
+            Some(key) => self.starting(next_possible_key(key)),
             None => self,
         }
     }
@@ -54,7 +54,7 @@ impl KeyRange {
     /// Narrows the range to the keys that begin with `prefix`.
     #[must_use]
     pub fn within(self, prefix: &[u8]) -> Self {
-        let end = self.end.into_iter().chain(after_prefix(prefix)).min();
+        let end = self.end.into_iter().chain(first_key_after_prefix(prefix)).min();
         Self { end, ..self }.starting(prefix.to_vec())
     }
 
@@ -86,6 +86,6 @@ impl Key {
 }
 
 /// Returns the lowest key that is greater than `key`.
-pub(crate) fn successor(key: &[u8]) -> Vec<u8> {
+pub(crate) fn next_possible_key(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }

@@ -14,11 +14,11 @@ tables! {
     MAIL_RULES: Table<AccountId, MailRules> = (Mailbox, b'R');
 }
 
-pub(crate) fn list(tenant: TenantId, account: AccountId) -> Key {
+pub(crate) fn script_list_key(tenant: TenantId, account: AccountId) -> Key {
     SCRIPT_LISTS.key(tenant, Partition::of_account(account), &[account.as_bytes()])
 }
 
-pub(crate) fn source(tenant: TenantId, account: AccountId, name: &str) -> Key {
+pub(crate) fn script_source_key(tenant: TenantId, account: AccountId, name: &str) -> Key {
     SCRIPTS.key(
         tenant,
         Partition::of_account(account),
@@ -26,6 +26,6 @@ pub(crate) fn source(tenant: TenantId, account: AccountId, name: &str) -> Key {
     )
 }
 
-pub(crate) fn rules(tenant: TenantId, account: AccountId) -> Key {
+pub(crate) fn mail_rules_key(tenant: TenantId, account: AccountId) -> Key {
     MAIL_RULES.key(tenant, Partition::of_account(account), &[account.as_bytes()])
 }

@@ -6,7 +6,7 @@ use message::{
     time::Timestamp,
 };
 
-use super::{Key, KeyPart, KeyRange, Partition, Table, tables, take};
+use super::{Key, KeyPart, KeyRange, Partition, Table, tables, take_bytes};
 use crate::record::spool::{
     Destination, Due, Pause, Priority, RecipientNumber, RecipientState, SpoolMessage, SpoolRecipient,
 };
@@ -42,7 +42,7 @@ pub fn recipient(tenant: TenantId, message: MessageId, recipient: RecipientNumbe
 }
 
 /// The keys of all recipients of a message.
-pub(crate) fn recipients(tenant: TenantId, message: MessageId) -> KeyRange {
+pub(crate) fn recipients_range(tenant: TenantId, message: MessageId) -> KeyRange {
     RECIPIENTS
         .key(tenant, Partition::of_message(message), &[message.as_bytes()])
         .into_range()
@@ -66,7 +66,7 @@ pub struct DueKey {
 
 impl DueKey {
     /// Returns a recipient's entry in the index of recipients by due time; `None` for a held recipient, which has no entry.
-    pub(crate) fn of(
+    pub(crate) fn for_recipient(
         message: MessageId,
         number: RecipientNumber,
         priority: Priority,
@@ -101,19 +101,19 @@ impl DueKey {
 
     /// Returns the key prefix that all entries of the due index share for one delivery queue, partition and priority. In a key,
     /// the time of the next delivery attempt follows this prefix.
-    pub(crate) fn all(
+    pub(crate) fn priority_prefix(
         tenant: TenantId,
         partition: Partition,
         destination: &Destination,
         priority: Priority,
     ) -> Vec<u8> {
-        let mut bytes = Self::queue(tenant, partition, destination);
+        let mut bytes = Self::queue_prefix(tenant, partition, destination);
         bytes.push(priority as u8);
         bytes
     }
 
     /// Returns the prefix of all due index keys of one queue in one partition.
-    pub(crate) fn queue(tenant: TenantId, partition: Partition, destination: &Destination) -> Vec<u8> {
+    pub(crate) fn queue_prefix(tenant: TenantId, partition: Partition, destination: &Destination) -> Vec<u8> {
         let text = destination.as_str();
         DUE.key(tenant, partition, &[&[text.len() as u8], text.as_bytes()])
             .bytes
@@ -122,9 +122,9 @@ impl DueKey {
 
 impl KeyPart for DueKey {
     fn read(rest: &mut &[u8]) -> Option<Self> {
-        let [length] = take(rest)?;
+        let [length] = take_bytes(rest)?;
         let destination = rest.split_off(..usize::from(length))?;
-        let [priority] = take(rest)?;
+        let [priority] = take_bytes(rest)?;
         Some(Self {
             destination: Destination::parse(std::str::from_utf8(destination).ok()?)?,
             priority: Priority::from_octet(priority)?,

@@ -4,7 +4,9 @@ use std::{marker::PhantomData, ops::Deref};
 
 use message::id::{ID_LENGTH, TenantId};
 
-use super::{Key, KeyPart, KeyRange, Keyspace, PARTITIONS, PREFIX_OCTETS, Partition, Prefix, tenant_of};
+use super::{
+    Key, KeyPart, KeyRange, Keyspace, PARTITIONS_PER_TENANT, PREFIX_OCTETS, Partition, Prefix, tenant_of,
+};
 use crate::{
     key::Damaged,
     record::{self, Record, RecordError},
@@ -34,7 +36,7 @@ pub struct TableId {
 
 impl TableId {
     /// Returns the table that a key belongs to; `None` if the key is too short.
-    pub(crate) fn of(key: &Key) -> Option<Self> {
+    pub(crate) fn of_key(key: &Key) -> Option<Self> {
         let kind = *key.bytes.get(PREFIX_OCTETS - 1)?;
         Some(Self {
             space: key.space,
@@ -44,7 +46,7 @@ impl TableId {
 
     /// Whether a key belongs to this table.
     pub(crate) fn has(self, key: &Key) -> bool {
-        Self::of(key) == Some(self)
+        Self::of_key(key) == Some(self)
     }
 
     pub(crate) fn prefix(self, tenant: TenantId, partition: Partition) -> Prefix {
@@ -69,13 +71,13 @@ impl TableId {
     }
 
     /// Returns the range of a tenant's keys, for a table whose keys are all in [`Partition::OF_TENANT`].
-    pub(crate) fn of_tenant(self, tenant: TenantId) -> KeyRange {
+    pub(crate) fn tenant_range(self, tenant: TenantId) -> KeyRange {
         self.range(tenant, Partition::OF_TENANT)
     }
 
     /// Builds the key of a related record in this table. The new key has the tenant, partition and first id (such as a mailbox
     /// id) of `key`, which may belong to another table.
-    pub(crate) fn sibling(self, key: &Key) -> Key {
+    pub(crate) fn related_key(self, key: &Key) -> Key {
         let mut bytes = key.bytes.clone();
         bytes.truncate(PREFIX_OCTETS + ID_LENGTH);
         if let Some(kind) = bytes.get_mut(PREFIX_OCTETS - 1) {
@@ -105,7 +107,7 @@ impl<I: KeyPart, R> Table<I, R> {
     #[must_use]
     pub fn parse(&self, key: &[u8]) -> Option<(TenantId, I)> {
         let ([.., high, low, kind], mut rest) = key.split_first_chunk::<PREFIX_OCTETS>()?;
-        let is_partition = u16::from_be_bytes([*high, *low]) < PARTITIONS;
+        let is_partition = u16::from_be_bytes([*high, *low]) < PARTITIONS_PER_TENANT;
         let id = I::read(&mut rest)?;
         if *kind != self.kind || !is_partition || !rest.is_empty() {
             return None;
@@ -134,11 +136,11 @@ impl<I: KeyPart, R: Record> Table<I, R> {
 /// A table with its types erased, so that tables of different record types fit into one list.
 pub(crate) trait AnyTable: Deref<Target = TableId> {
     /// Checks that a row can be decoded.
-    fn check(&self, key: &[u8], value: &[u8]) -> Result<(), Damaged>;
+    fn check_row(&self, key: &[u8], value: &[u8]) -> Result<(), Damaged>;
 }
 
 impl<I: KeyPart, R: Record> AnyTable for Table<I, R> {
-    fn check(&self, key: &[u8], value: &[u8]) -> Result<(), Damaged> {
+    fn check_row(&self, key: &[u8], value: &[u8]) -> Result<(), Damaged> {
         self.decode(key, value).map(drop)
     }
 }

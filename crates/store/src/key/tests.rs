@@ -16,7 +16,7 @@ fn the_key_after_a_prefix() {
         (&[255, 255], None),
         (&[], None),
     ] {
-        assert_eq!(after_prefix(prefix), expected);
+        assert_eq!(first_key_after_prefix(prefix), expected);
     }
 }
 

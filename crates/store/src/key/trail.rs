@@ -6,7 +6,7 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Key, KeyPart, KeyRange, Partition, SYSTEM_TENANT, Table, tables, take};
+use super::{Key, KeyPart, KeyRange, Partition, SYSTEM_TENANT, Table, tables, take_bytes};
 use crate::record::{
     audit::{AuditEntry, AuditReference},
     spool::RecipientNumber,
@@ -81,7 +81,7 @@ impl KeyPart for TrailKey {
     fn read(rest: &mut &[u8]) -> Option<Self> {
         Some(Self {
             message: KeyPart::read(rest)?,
-            recipient: u16::from_be_bytes(take(rest)?)
+            recipient: u16::from_be_bytes(take_bytes(rest)?)
                 .checked_sub(1)
                 .map(RecipientNumber::new),
             step: KeyPart::read(rest)?,
@@ -90,7 +90,7 @@ impl KeyPart for TrailKey {
 }
 
 /// The keys of all steps of a message.
-pub(crate) fn steps(tenant: TenantId, message: MessageId) -> KeyRange {
+pub(crate) fn history_range(tenant: TenantId, message: MessageId) -> KeyRange {
     STEPS
         .key(tenant, Partition::of_message(message), &[message.as_bytes()])
         .into_range()
@@ -111,7 +111,7 @@ impl AuditKey {
 
 impl KeyPart for AuditKey {
     fn read(rest: &mut &[u8]) -> Option<Self> {
-        let octets = take::<16>(rest)?.map(|octet| !octet);
+        let octets = take_bytes::<16>(rest)?.map(|octet| !octet);
         Some(Self(ReceiptId::from_bytes(octets)))
     }
 }
@@ -125,7 +125,7 @@ pub fn audit(receipt: ReceiptId) -> Key {
 }
 
 /// Returns the first key that an audit entry from before `time` can have.
-pub(crate) fn audit_before(time: Timestamp) -> Key {
+pub(crate) fn first_audit_key_before(time: Timestamp) -> Key {
     // Audit keys sort newest first. So the lowest possible id at `time` gives the last key of all entries from `time` or later,
     // and older entries begin directly after that key.
     let mut key = audit(ReceiptId::new(Id::compose(time, NodeId::new(0), 0)));

@@ -34,8 +34,8 @@ pub(super) fn repair(engine: &impl RemoteEngine) -> Result<(), StoreError> {
     // its names then stay, so that its mail waits instead of bouncing.
     let has_all_tenants = engine.outdated_shards().is_empty();
     for claims in [
-        TENANT_NAMES.of_tenant(SYSTEM_TENANT),
-        DOMAIN_NAMES.of_tenant(SYSTEM_TENANT),
+        TENANT_NAMES.tenant_range(SYSTEM_TENANT),
+        DOMAIN_NAMES.tenant_range(SYSTEM_TENANT),
     ] {
         for key in view.keys(claims) {
             let key = key?;

@@ -22,14 +22,14 @@ pub fn keys(view: &View) -> Result<Vec<Key>, StoreError> {
 /// Lists the keys of a tenant's records that decide whether a credential is still valid: access epochs (which change when an
 /// account is secured), passkeys, session details, the session policy, login names, and restrictions of accounts and credentials.
 pub fn validity_keys(view: &View, tenant: TenantId) -> Result<Vec<Key>, StoreError> {
-    let ranges = credential_validity_tables().map(|table| table.of_tenant(tenant));
+    let ranges = credential_validity_tables().map(|table| table.tenant_range(tenant));
     ranges.into_iter().flat_map(|range| view.keys(range)).collect()
 }
 
 /// Lists each link and deferred action in the view, by name, with the credential that has created it.
 pub fn all_provenances(view: &View) -> Result<Vec<(String, CredentialRef)>, StoreError> {
     let mut all = Vec::new();
-    for row in PROVENANCES.all(view)? {
+    for row in PROVENANCES.records_of_all_tenants(view)? {
         let (_, name, provenance) = row?;
         all.push((name, provenance.credential));
     }

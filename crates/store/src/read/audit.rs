@@ -13,7 +13,7 @@ use crate::{
     engine::StoreError,
     key::{
         KeyRange, SYSTEM_TENANT,
-        trail::{AUDIT, AuditKey, TENANT_AUDIT, audit as audit_key, audit_before},
+        trail::{AUDIT, AuditKey, TENANT_AUDIT, audit as audit_key, first_audit_key_before},
     },
     record::audit::AuditEntry,
     view::View,
@@ -63,7 +63,11 @@ pub fn newest(
 /// Lists the ids of at most `limit` audit log entries from before `time`, the newest first. The time that is compared is the
 /// timestamp inside each id.
 pub fn before(view: &View, time: Timestamp, limit: usize) -> Result<Vec<ReceiptId>, StoreError> {
-    let old = AUDIT.ids(view, audit_range().starting(audit_before(time).bytes), limit)?;
+    let old = AUDIT.ids(
+        view,
+        audit_range().starting(first_audit_key_before(time).bytes),
+        limit,
+    )?;
     Ok(old.into_iter().map(|AuditKey(id)| id).collect())
 }
 
@@ -154,5 +158,5 @@ impl<'v> OldestFirstAuditIds<'v> {
 }
 
 fn audit_range() -> KeyRange {
-    AUDIT.of_tenant(SYSTEM_TENANT)
+    AUDIT.tenant_range(SYSTEM_TENANT)
 }

@@ -53,11 +53,11 @@ pub fn beginnings(view: &View, key: MailboxKey, uids: &[Uid]) -> Vec<Beginning> 
     }));
     wanted
         .into_iter()
-        .map_while(|(uid, id)| read_beginning(view, key, uid, id))
+        .map_while(|(uid, id)| read_message_beginning(view, key, uid, id))
         .collect()
 }
 
-fn read_beginning(view: &View, key: MailboxKey, uid: Uid, blob: BlobId) -> Option<Beginning> {
+fn read_message_beginning(view: &View, key: MailboxKey, uid: Uid, blob: BlobId) -> Option<Beginning> {
     let summary: Option<MessageSummary> = record(view, &key.summary(uid)).ok()?;
     let address = (key.tenant, blob, 0);
     let location = locate(view, address).ok()?;

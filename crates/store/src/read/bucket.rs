@@ -12,10 +12,10 @@ use super::{ReadError, directory::decoy_key, undamaged};
 use crate::{
     engine::StoreError,
     key::{
-        KeyRange, Keyspace, PREFIX_OCTETS, SYSTEM_TENANT, after_prefix,
+        KeyRange, Keyspace, PREFIX_OCTETS, SYSTEM_TENANT,
         blob::{self, CHUNKS},
         bucket::{self, PENDING_OBJECTS, UNUSED_OBJECTS},
-        spool, successor,
+        first_key_after_prefix, next_possible_key, spool,
     },
     record::bucket::{BucketUsage, CHUNKS_PER_OBJECT, ObjectName, StoredObject},
     view::View,
@@ -30,7 +30,7 @@ const MAX_SKIPS_PER_PRELOAD: usize = 32;
 
 /// Reads the number and total size of the bucket objects that are in use.
 pub fn usage(view: &View) -> Result<BucketUsage, StoreError> {
-    Ok(undamaged(view, &bucket::usage())?.unwrap_or_default())
+    Ok(undamaged(view, &bucket::usage_key())?.unwrap_or_default())
 }
 
 /// Reads the record of the bucket object that holds a chunk; `None` if the chunk was not moved to the bucket.
@@ -45,13 +45,13 @@ pub fn object(
 
 /// Lists at most `limit` objects whose upload is not finished, the oldest first.
 pub fn pending(view: &View, limit: usize) -> Result<Vec<ObjectName>, StoreError> {
-    let rows = PENDING_OBJECTS.records(view, PENDING_OBJECTS.of_tenant(SYSTEM_TENANT));
+    let rows = PENDING_OBJECTS.records(view, PENDING_OBJECTS.tenant_range(SYSTEM_TENANT));
     rows.take(limit).map(|row| Ok(row?.1)).collect()
 }
 
 /// Lists at most `limit` unused objects, each with the time since which it is unused, the longest unused first.
 pub fn unused(view: &View, limit: usize) -> Result<Vec<(Timestamp, ObjectName)>, StoreError> {
-    let rows = UNUSED_OBJECTS.records(view, UNUSED_OBJECTS.of_tenant(SYSTEM_TENANT));
+    let rows = UNUSED_OBJECTS.records(view, UNUSED_OBJECTS.tenant_range(SYSTEM_TENANT));
     rows.take(limit)
         .map(|row| row.map(|((since, _), name)| (since, name)))
         .collect()
@@ -60,12 +60,12 @@ pub fn unused(view: &View, limit: usize) -> Result<Vec<(Timestamp, ObjectName)>,
 /// Returns the upload ids of all pending and unused objects. Only keys are read, so an object with a damaged record counts too.
 pub fn pending_or_unused(view: &View) -> Result<HashSet<Id>, StoreError> {
     let mut uploads = HashSet::new();
-    for key in view.keys(PENDING_OBJECTS.of_tenant(SYSTEM_TENANT)) {
+    for key in view.keys(PENDING_OBJECTS.tenant_range(SYSTEM_TENANT)) {
         if let Some((_, upload)) = PENDING_OBJECTS.parse(&key?.bytes) {
             uploads.insert(upload);
         }
     }
-    for key in view.keys(UNUSED_OBJECTS.of_tenant(SYSTEM_TENANT)) {
+    for key in view.keys(UNUSED_OBJECTS.tenant_range(SYSTEM_TENANT)) {
         if let Some((_, (_, upload))) = UNUSED_OBJECTS.parse(&key?.bytes) {
             uploads.insert(upload);
         }
@@ -75,11 +75,11 @@ pub fn pending_or_unused(view: &View) -> Result<HashSet<Id>, StoreError> {
 
 /// Returns the upload ids of those objects in `names` that are in use, or may be in use because their record is damaged.
 pub fn in_use(view: &View, names: &[ObjectName]) -> Result<HashSet<Id>, StoreError> {
-    view.preload(names.iter().map(bucket::used));
+    view.preload(names.iter().map(bucket::used_object_key));
 
     let mut uploads = HashSet::new();
     for name in names {
-        let Some(value) = view.get(&bucket::used(name))? else {
+        let Some(value) = view.get(&bucket::used_object_key(name))? else {
             continue;
         };
         let record = crate::record::decode::<StoredObject>(&value).ok();
@@ -114,7 +114,7 @@ impl MovableSearch {
     /// Begins a search for data that was stored before `before`.
     pub fn begin(view: &View, before: Timestamp) -> Result<Self, StoreError> {
         let mut spooled = BTreeSet::new();
-        for row in spool::MESSAGES.all(view)? {
+        for row in spool::MESSAGES.records_of_all_tenants(view)? {
             let (_, _, message) = row?;
             if let Some(blob) = message.other_blob
                 && blob.id().timestamp() < before
@@ -168,7 +168,7 @@ impl MovableSearch {
             let keys = view.keys(KeyRange::all(Keyspace::Blob).starting(start));
             for key in keys.map_while(Result::ok).take(limit - blobs.len()) {
                 let Some((tenant, (blob, _))) = self.parse_old_chunk(&key.bytes, is_wanted) else {
-                    position = after_partition(&key.bytes);
+                    position = first_key_after_partition(&key.bytes);
                     break;
                 };
                 blobs.push((tenant, blob));
@@ -208,11 +208,11 @@ impl MovableSearch {
                 break;
             };
             let Some((tenant, (blob, first))) = self.parse_old_chunk(&key.bytes, is_wanted) else {
-                self.position = after_partition(&key.bytes);
+                self.position = first_key_after_partition(&key.bytes);
                 continue;
             };
 
-            self.position = Some(successor(&key.bytes));
+            self.position = Some(next_possible_key(&key.bytes));
             if first.is_multiple_of(CHUNKS_PER_OBJECT)
                 && view.has(&blob::blob(tenant, blob))?
                 && !view.has(&spool::message(tenant, blob.id().into()))?
@@ -231,6 +231,6 @@ impl MovableSearch {
 }
 
 /// Returns the first key after all keys with the same tenant, partition and table as `key`.
-fn after_partition(key: &[u8]) -> Option<Vec<u8>> {
-    after_prefix(key.get(..PREFIX_OCTETS).unwrap_or(key))
+fn first_key_after_partition(key: &[u8]) -> Option<Vec<u8>> {
+    first_key_after_prefix(key.get(..PREFIX_OCTETS).unwrap_or(key))
 }

@@ -20,7 +20,7 @@ use crate::{
 
 /// Lists the bulk jobs that have steps left, the oldest first.
 pub fn jobs(view: &View) -> Result<Vec<CommandId>, StoreError> {
-    let steps = BULK_STEPS.ids(view, BULK_STEPS.of_tenant(SYSTEM_TENANT), usize::MAX)?;
+    let steps = BULK_STEPS.ids(view, BULK_STEPS.tenant_range(SYSTEM_TENANT), usize::MAX)?;
     let mut jobs: Vec<_> = steps.into_iter().map(|(job, _)| job).collect();
     jobs.dedup();
     Ok(jobs)
@@ -28,7 +28,7 @@ pub fn jobs(view: &View) -> Result<Vec<CommandId>, StoreError> {
 
 /// Lists the numbers of the steps that a bulk job has left, in order.
 pub fn steps(view: &View, job: CommandId) -> Result<Vec<u32>, StoreError> {
-    let range = BULK_STEPS.sibling(&step(job, 0)).into_range();
+    let range = BULK_STEPS.related_key(&step(job, 0)).into_range();
     let steps = BULK_STEPS.ids(view, range, MAX_BULK_STEPS)?;
     Ok(steps.into_iter().map(|(_, number)| number).collect())
 }

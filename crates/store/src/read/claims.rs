@@ -12,7 +12,7 @@ use crate::{
 /// Lists all tenants with their names, even in a view that is restricted to one tenant.
 pub fn tenant_names(view: &View) -> Result<Vec<(TenantId, String)>, StoreError> {
     let mut tenants = Vec::new();
-    for row in TENANT_NAMES.records(view, TENANT_NAMES.of_tenant(SYSTEM_TENANT)) {
+    for row in TENANT_NAMES.records(view, TENANT_NAMES.tenant_range(SYSTEM_TENANT)) {
         let (name, claim) = row?;
         tenants.push((claim.tenant, name));
     }
@@ -21,7 +21,7 @@ pub fn tenant_names(view: &View) -> Result<Vec<(TenantId, String)>, StoreError> 
 
 /// Finds the tenant that owns a record: the first of `candidates` for which `has` returns true. If the candidates could not be
 /// listed because a shard is down, all tenants are tried. The outage is then an error only if no available shard has the record.
-pub(super) fn find_owner(
+pub(super) fn find_owning_tenant(
     view: &View,
     candidates: Result<Vec<TenantId>, StoreError>,
     has: impl Fn(TenantId) -> Result<bool, StoreError>,

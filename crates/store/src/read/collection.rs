@@ -23,7 +23,7 @@ use crate::{
 
 /// Reads the ids of the collections that an account owns or has access to.
 pub fn list(view: &View, tenant: TenantId, account: AccountId) -> Result<CollectionList, ReadError> {
-    Ok(record(view, &keys::list(tenant, account))?.unwrap_or_default())
+    Ok(record(view, &keys::collection_list_key(tenant, account))?.unwrap_or_default())
 }
 
 /// Reads a collection with its counters; `None` unless it belongs to the account that `key` names.
@@ -31,24 +31,24 @@ pub fn collection(
     view: &View,
     key: MailboxKey,
 ) -> Result<Option<(CollectionRow, CollectionState)>, ReadError> {
-    let row: Option<CollectionRow> = record(view, &key.collection())?;
+    let row: Option<CollectionRow> = record(view, &key.collection_key())?;
     let row = row.filter(|row| row.owner == key.account);
-    Ok(row.zip(record(view, &key.collection_state())?))
+    Ok(row.zip(record(view, &key.collection_state_key())?))
 }
 
 /// Reads the item with this id in a collection.
 pub fn item(view: &View, key: MailboxKey, id: Uid) -> Result<Option<Item>, ReadError> {
-    record(view, &key.item(id))
+    record(view, &key.item_key(id))
 }
 
 /// Looks up an item by its folder and name.
 pub fn by_name(view: &View, key: MailboxKey, parent: Uid, name: &str) -> Result<Option<Item>, ReadError> {
-    read_indexed_item(view, key, &key.item_name(parent, name))
+    read_indexed_item(view, key, &key.item_name_key(parent, name))
 }
 
 /// Looks up an item by its iCalendar or vCard UID.
 pub fn by_uid(view: &View, key: MailboxKey, uid: &str) -> Result<Option<Item>, ReadError> {
-    read_indexed_item(view, key, &key.item_uid(uid))
+    read_indexed_item(view, key, &key.item_uid_key(uid))
 }
 
 fn read_indexed_item(view: &View, key: MailboxKey, entry: &Key) -> Result<Option<Item>, ReadError> {
@@ -60,7 +60,7 @@ fn read_indexed_item(view: &View, key: MailboxKey, entry: &Key) -> Result<Option
 
 /// Iterates over a collection's items whose ids are above `after`, in the order of their ids.
 pub fn items(view: &View, key: MailboxKey, after: Uid) -> impl Iterator<Item = Result<Item, StoreError>> {
-    let range = key.all(&ITEMS).after(Some(&key.item(after).bytes));
+    let range = key.range_in(&ITEMS).after(Some(&key.item_key(after).bytes));
     ITEMS.records(view, range).map(|row| Ok(row?.1))
 }
 
@@ -71,8 +71,8 @@ pub fn children<'v>(
     parent: Uid,
     after: Option<&str>,
 ) -> impl Iterator<Item = Result<Item, StoreError>> + use<'v> {
-    let after = after.map(|name| key.item_name(parent, name).bytes);
-    let range = key.item_name(parent, "").into_range().after(after.as_deref());
+    let after = after.map(|name| key.item_name_key(parent, name).bytes);
+    let range = key.item_name_key(parent, "").into_range().after(after.as_deref());
     let entries = ITEM_NAMES.records(view, range);
     entries.filter_map(move |row| follow_index_entry(view, key, row.map(|(_, entry)| entry)))
 }
@@ -83,7 +83,9 @@ pub fn changed(
     key: MailboxKey,
     after: ModSeq,
 ) -> impl Iterator<Item = Result<Item, StoreError>> {
-    let range = key.all(&ITEM_CHANGES).after(Some(&key.item_change(after).bytes));
+    let range = key
+        .range_in(&ITEM_CHANGES)
+        .after(Some(&key.item_change_key(after).bytes));
     let entries = ITEM_CHANGES.records(view, range);
     entries.filter_map(move |row| follow_index_entry(view, key, row.map(|(_, entry)| entry)))
 }
@@ -93,7 +95,7 @@ fn follow_index_entry(
     key: MailboxKey,
     entry: Result<IndexedItem, StoreError>,
 ) -> Option<Result<Item, StoreError>> {
-    let item = entry.and_then(|IndexedItem(id)| undamaged(view, &key.item(id)));
+    let item = entry.and_then(|IndexedItem(id)| undamaged(view, &key.item_key(id)));
     item.transpose()
 }
 
@@ -105,8 +107,8 @@ pub fn removed(
     after: ModSeq,
 ) -> impl Iterator<Item = Result<RemovedItem, StoreError>> {
     let range = key
-        .all(&REMOVED_ITEMS)
-        .after(Some(&key.removed_item(after).bytes));
+        .range_in(&REMOVED_ITEMS)
+        .after(Some(&key.removed_item_key(after).bytes));
     REMOVED_ITEMS.records(view, range).map(|row| Ok(row?.1))
 }
 
@@ -118,7 +120,8 @@ pub fn removed_before(
     account: AccountId,
     time: Timestamp,
 ) -> Result<Option<SweepRows>, StoreError> {
-    let list: CollectionList = undamaged(view, &keys::list(tenant, account))?.unwrap_or_default();
+    let list: CollectionList =
+        undamaged(view, &keys::collection_list_key(tenant, account))?.unwrap_or_default();
     for id in list.own {
         let collection = MailboxKey::new(tenant, account, id);
         let old = removed(view, collection, ModSeq::default()).take(MAX_SWEEP);

@@ -54,14 +54,14 @@ impl AccountPart {
             Self::Mailboxes => {
                 let mut keys = vec![
                     mailbox::account_state(tenant, owner),
-                    mailbox::subscriptions(tenant, user),
+                    mailbox::subscriptions_key(tenant, user),
                 ];
                 for (_, id) in names(view, tenant, owner)? {
                     let key = MailboxKey::new(tenant, owner, id);
                     keys.extend([
                         key.mailbox(),
-                        key.acl(),
-                        mailbox::metadata(tenant, owner, Some(id)),
+                        key.acl_key(),
+                        mailbox::metadata_key(tenant, owner, Some(id)),
                     ]);
                 }
                 keys
@@ -70,10 +70,12 @@ impl AccountPart {
             Self::Contacts => collect_collection_keys(view, tenant, owner, CollectionKind::Contacts)?,
             Self::Scripts => {
                 let names = script_list(view, tenant, owner)?.names;
-                let sources = names.iter().map(|name| script::source(tenant, owner, name));
-                sources.chain([script::list(tenant, owner)]).collect()
+                let sources = names
+                    .iter()
+                    .map(|name| script::script_source_key(tenant, owner, name));
+                sources.chain([script::script_list_key(tenant, owner)]).collect()
             }
-            Self::Rules => vec![script::rules(tenant, owner)],
+            Self::Rules => vec![script::mail_rules_key(tenant, owner)],
             Self::Outbox => vec![OUTBOXES.named(tenant, &owner.to_string())],
             Self::Identities => vec![SENDER_IDENTITIES.named(tenant, &owner.to_string())],
             Self::Preferences => vec![PREFERENCES.named(tenant, &owner.to_string())],
@@ -87,15 +89,15 @@ fn collect_collection_keys(
     owner: AccountId,
     kind: CollectionKind,
 ) -> Result<Vec<Key>, ReadError> {
-    let list_key = collection::list(tenant, owner);
+    let list_key = collection::collection_list_key(tenant, owner);
     let list: Option<CollectionList> = record(view, &list_key)?;
 
     let mut keys = vec![list_key];
     for id in list.into_iter().flat_map(|list| list.own) {
         let key = MailboxKey::new(tenant, owner, id);
-        let row: Option<CollectionRow> = super::undamaged(view, &key.collection())?;
+        let row: Option<CollectionRow> = super::undamaged(view, &key.collection_key())?;
         if row.is_some_and(|row| row.kind == kind) {
-            keys.extend([key.collection(), key.collection_state()]);
+            keys.extend([key.collection_key(), key.collection_state_key()]);
         }
     }
     Ok(keys)

@@ -13,9 +13,9 @@ use crate::{
     apply::Change,
     engine::StoreError,
     key::{
-        Damaged, Key, KeyRange, Keyspace, SYSTEM_TENANT, after_prefix,
+        Damaged, Key, KeyRange, Keyspace, SYSTEM_TENANT,
         directory::{self as keys, ACCOUNTS, ADDRESSES, BANS, DOMAIN_NAMES, DOMAINS, TENANTS},
-        mailbox, people, script,
+        first_key_after_prefix, mailbox, people, script,
     },
     record::{
         ban::{Ban, Network},
@@ -140,20 +140,20 @@ fn related_account_keys(tenant: TenantId, id: AccountId) -> [Key; 5] {
         mailbox::name(tenant, id, &MailboxName::inbox()),
         mailbox::account_state(tenant, id),
         people::profile(tenant, id),
-        script::rules(tenant, id),
-        script::list(tenant, id),
+        script::mail_rules_key(tenant, id),
+        script::script_list_key(tenant, id),
     ]
 }
 
 /// When a range of keys is unreadable, a binary search finds where the range ends. This is how many leading bytes of a key that
 /// search considers.
-const BISECTED_KEY_BYTES: usize = 40;
+const BINARY_SEARCH_KEY_BYTES: usize = 40;
 
 /// Skips a damaged range of keys: when reading fails after the key `after`, finds by binary search the key after which records
 /// can be read again.
 fn find_end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8> {
     let is_unreadable = |place: &[u8]| view.first_key(KeyRange::all(space).after(Some(place))).is_err();
-    let set_bit = |place: &mut [u8; BISECTED_KEY_BYTES], bit: usize| {
+    let set_bit = |place: &mut [u8; BINARY_SEARCH_KEY_BYTES], bit: usize| {
         if let Some(octet) = place.get_mut(bit / 8) {
             *octet |= 0x80 >> (bit % 8);
         }
@@ -161,8 +161,8 @@ fn find_end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8>
 
     // First, jump ever further from `after` until a read succeeds. `common` is the number of leading bits that this readable
     // position shares with `after`. A search of the whole keyspace could end behind another unreadable part further on.
-    let mut common = BISECTED_KEY_BYTES * 8;
-    let mut readable = [0; BISECTED_KEY_BYTES];
+    let mut common = BINARY_SEARCH_KEY_BYTES * 8;
+    let mut readable = [0; BINARY_SEARCH_KEY_BYTES];
     for (to, from) in readable.iter_mut().zip(after) {
         *to = *from;
     }
@@ -173,8 +173,8 @@ fn find_end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8>
 
     // Then find the end of the unreadable range by binary search: build, bit by bit, the highest key before the readable position
     // at which reading still fails.
-    let mut last = [0; BISECTED_KEY_BYTES];
-    for bit in 0..BISECTED_KEY_BYTES * 8 {
+    let mut last = [0; BINARY_SEARCH_KEY_BYTES];
+    for bit in 0..BINARY_SEARCH_KEY_BYTES * 8 {
         let mut further = last;
         set_bit(&mut further, bit);
         if further.as_slice() <= after || (bit >= common && is_unreadable(&further)) {
@@ -182,7 +182,7 @@ fn find_end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8>
         }
     }
 
-    let end = after_prefix(&last).unwrap_or_else(|| last.to_vec());
+    let end = first_key_after_prefix(&last).unwrap_or_else(|| last.to_vec());
     // The result always lies behind `after`, so that the caller makes progress even if the record has become readable meanwhile.
     end.max([after, &[u8::MAX]].concat())
 }
@@ -204,7 +204,7 @@ pub fn find_tenant(view: &View, name: &str) -> Result<Option<(TenantId, Tenant)>
 /// Lists all tenants that the view may read.
 pub fn tenants(view: &View) -> Result<Vec<(TenantId, Tenant)>, StoreError> {
     TENANTS
-        .all(view)?
+        .records_of_all_tenants(view)?
         .map(|row| row.map(|(id, (), tenant)| (id, tenant)))
         .collect()
 }
@@ -216,7 +216,7 @@ pub fn tenant_state(view: &View, tenant: TenantId) -> Result<Option<TenantState>
 
 /// Calls `each` for every domain of a tenant, sorted by name.
 pub fn domains(view: &View, tenant: TenantId, mut each: impl FnMut(Domain)) -> Result<(), StoreError> {
-    let mut records = DOMAINS.records(view, DOMAINS.of_tenant(tenant));
+    let mut records = DOMAINS.records(view, DOMAINS.tenant_range(tenant));
     records.try_for_each(|row| row.map(|(_, domain)| each(domain)))
 }
 
@@ -227,7 +227,7 @@ pub fn domains_after<'v>(
     after: Option<&DomainName>,
 ) -> impl Iterator<Item = Result<Domain, StoreError>> + use<'v> {
     let after = after.map(|name| keys::domain(tenant, name).bytes);
-    let range = DOMAINS.of_tenant(tenant).after(after.as_deref());
+    let range = DOMAINS.tenant_range(tenant).after(after.as_deref());
     DOMAINS
         .records(view, range)
         .map(|row| row.map(|(_, domain)| domain))
@@ -267,7 +267,7 @@ pub fn find_address(view: &View, wanted: &EmailAddress) -> Result<Option<(Tenant
 
 /// Calls `each` for every address of a tenant.
 pub fn addresses(view: &View, tenant: TenantId, mut each: impl FnMut(Address)) -> Result<(), StoreError> {
-    let mut records = ADDRESSES.records(view, ADDRESSES.of_tenant(tenant));
+    let mut records = ADDRESSES.records(view, ADDRESSES.tenant_range(tenant));
     records.try_for_each(|row| row.map(|(_, address)| each(address)))
 }
 
@@ -296,7 +296,7 @@ pub fn addresses_by_key(
 
 /// Calls `each` for every account of a tenant, the oldest first.
 pub fn accounts(view: &View, tenant: TenantId, mut each: impl FnMut(AccountEntry)) -> Result<(), StoreError> {
-    for row in ACCOUNTS.records(view, ACCOUNTS.of_tenant(tenant)) {
+    for row in ACCOUNTS.records(view, ACCOUNTS.tenant_range(tenant)) {
         let (id, account) = row?;
         let inbox: Option<Named> = undamaged(view, &mailbox::name(tenant, id, &MailboxName::inbox()))?;
         let inbox = inbox.map(|named| named.mailbox);
@@ -312,7 +312,7 @@ pub fn accounts_page(
     after: Option<&[u8]>,
     limit: usize,
 ) -> Result<Page<(AccountId, Account)>, StoreError> {
-    ACCOUNTS.page(view, ACCOUNTS.of_tenant(tenant).after(after), limit)
+    ACCOUNTS.page(view, ACCOUNTS.tenant_range(tenant).after(after), limit)
 }
 
 /// Reads the directory record of an account.
@@ -342,7 +342,7 @@ pub fn decoy_key(view: &View) -> Result<Option<DecoyKey>, ReadError> {
 
 /// Calls `each` for every ban, including bans that have ended.
 pub fn bans(view: &View, mut each: impl FnMut(Network, Ban)) -> Result<(), StoreError> {
-    let mut records = BANS.records(view, BANS.of_tenant(SYSTEM_TENANT));
+    let mut records = BANS.records(view, BANS.tenant_range(SYSTEM_TENANT));
     records.try_for_each(|row| row.map(|(network, ban)| each(network, ban)))
 }
 

@@ -21,7 +21,7 @@ pub fn next_account(
 ) -> Result<Option<AccountId>, StoreError> {
     // In ASCII `0` follows `/`, so this key sorts after all of the account's records, whose names begin with `{account}/`.
     let end = after.map(|account| EXPUNGED.named(tenant, &format!("{account}0")).bytes);
-    let first = view.first_key(EXPUNGED.of_tenant(tenant).after(end.as_deref()))?;
+    let first = view.first_key(EXPUNGED.tenant_range(tenant).after(end.as_deref()))?;
 
     let name = first.and_then(|key| EXPUNGED.parse(&key.bytes));
     Ok(name.and_then(|(_, name)| name.split_once('/')?.0.parse().ok()))

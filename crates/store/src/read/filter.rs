@@ -13,12 +13,12 @@ use crate::{
 
 /// Reads the counters and settings of a spam model; the defaults if it was never trained.
 pub fn training(view: &View, model: ModelKey) -> Result<Training, StoreError> {
-    Ok(undamaged(view, &model.training())?.unwrap_or_default())
+    Ok(undamaged(view, &model.training_key())?.unwrap_or_default())
 }
 
 /// Calls `each` with the counters and settings of every spam model.
 pub fn each_training(view: &View, mut each: impl FnMut(ModelKey, Training)) -> Result<(), StoreError> {
-    for row in TRAININGS.all(view)? {
+    for row in TRAININGS.records_of_all_tenants(view)? {
         let (tenant, name, training) = row?;
         if let Ok(account) = name.parse() {
             each(ModelKey { tenant, account }, training);
@@ -29,7 +29,7 @@ pub fn each_training(view: &View, mut each: impl FnMut(ModelKey, Training)) -> R
 
 /// Reads the training example (label and tokens) that a spam model has for a message.
 pub fn event(view: &View, model: ModelKey, message: MessageId) -> Result<Option<TrainingEvent>, StoreError> {
-    undamaged(view, &model.event(message))
+    undamaged(view, &model.training_event_key(message))
 }
 
 /// Reads at most `limit` training examples (labelled messages) of a spam model, the newest message first.
@@ -38,7 +38,7 @@ pub fn events(
     model: ModelKey,
     limit: usize,
 ) -> Result<Vec<(MessageId, TrainingEvent)>, StoreError> {
-    let page = TRAINING_EVENTS.page(view, model.events().into_range(), limit)?;
+    let page = TRAINING_EVENTS.page(view, model.training_events_prefix().into_range(), limit)?;
     let events = page
         .rows
         .into_iter()
@@ -48,7 +48,7 @@ pub fn events(
 
 /// Builds a command that deletes the next training examples of a spam model, including damaged ones; `None` if none are left.
 pub fn next_forget(view: &View, model: ModelKey) -> Result<Option<Train>, StoreError> {
-    let ids = TRAINING_EVENTS.ids(view, model.events().into_range(), MAX_TRAINED)?;
+    let ids = TRAINING_EVENTS.ids(view, model.training_events_prefix().into_range(), MAX_TRAINED)?;
     let messages: Vec<_> = ids.into_iter().map(|(_, message)| inverted(message)).collect();
     if messages.is_empty() {
         return Ok(None);

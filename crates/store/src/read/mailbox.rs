@@ -82,7 +82,7 @@ pub fn names(
     tenant: TenantId,
     account: AccountId,
 ) -> Result<Vec<(MailboxName, MailboxId)>, StoreError> {
-    let names = NAMES.records(view, keys::names(tenant, account));
+    let names = NAMES.records(view, keys::mailbox_names_range(tenant, account));
     names
         .map(|row| row.map(|((_, name), named)| (name, named.mailbox)))
         .collect()
@@ -119,7 +119,7 @@ pub fn messages(
     uids: RangeInclusive<Uid>,
     limit: usize,
 ) -> Result<Page<(Uid, MailboxMessage), RangeInclusive<Uid>>, StoreError> {
-    let page = MESSAGES.page(view, key.uids(&MESSAGES, &uids), limit)?;
+    let page = MESSAGES.page(view, key.uid_range_in(&MESSAGES, &uids), limit)?;
     let rows = page.rows.into_iter().map(|((_, uid), row)| (uid, row));
     let read = page.next.and_then(|key| MESSAGES.parse(&key));
     let next = read.and_then(|(_, (_, uid))| uid.next());
@@ -136,7 +136,7 @@ pub fn each_message(
     uids: RangeInclusive<Uid>,
     mut each: impl FnMut(Uid, MailboxMessage),
 ) -> Result<(), StoreError> {
-    let mut messages = MESSAGES.records(view, key.uids(&MESSAGES, &uids));
+    let mut messages = MESSAGES.records(view, key.uid_range_in(&MESSAGES, &uids));
     messages.try_for_each(|row| row.map(|((_, uid), message)| each(uid, message)))
 }
 
@@ -146,7 +146,7 @@ pub fn summaries(view: &View, key: MailboxKey, uids: &[u32]) -> Result<Vec<Optio
     // remaining summaries are read singly.
     let mut scanned = Vec::with_capacity(uids.len());
     if let [first, _, .., last] = *uids {
-        let range = key.uids(&SUMMARIES, &(Uid::new(first)..=Uid::new(last)));
+        let range = key.uid_range_in(&SUMMARIES, &(Uid::new(first)..=Uid::new(last)));
         for row in view.rows(range).take(uids.len()) {
             let (key, value) = row?;
             if let Some((_, (_, uid))) = SUMMARIES.parse(&key) {
@@ -231,7 +231,7 @@ pub fn changed_since(view: &View, key: MailboxKey, modseq: ModSeq) -> Result<BTr
         return Ok(BTreeSet::new());
     };
     let changed = key
-        .all(&CHANGED)
+        .range_in(&CHANGED)
         .starting(key.changed(next, Uid::default()).bytes);
     let changed = CHANGED.records(view, changed);
     changed.map(|row| row.map(|((.., uid), _)| uid)).collect()
@@ -249,7 +249,7 @@ pub fn vanished_since(
         return Ok(None);
     };
     let mut runs = Vec::new();
-    let range = key.all(&VANISHED).starting(key.vanished(next).bytes);
+    let range = key.range_in(&VANISHED).starting(key.vanished(next).bytes);
     for row in VANISHED.records(view, range) {
         runs.extend(row?.1.runs);
     }
@@ -259,7 +259,7 @@ pub fn vanished_since(
 
 /// At most `limit` records of expunged messages, the oldest first.
 pub fn vanished(view: &View, key: MailboxKey, limit: usize) -> Result<Vec<(ModSeq, Vanished)>, StoreError> {
-    let page = VANISHED.page(view, key.all(&VANISHED), limit)?;
+    let page = VANISHED.page(view, key.range_in(&VANISHED), limit)?;
     let records = page.rows.into_iter().map(|((_, modseq), row)| (modseq, row));
     Ok(records.collect())
 }
@@ -271,7 +271,7 @@ pub fn vanished_after(
     modseq: ModSeq,
 ) -> impl Iterator<Item = Result<(ModSeq, Vanished), StoreError>> {
     let first = key.vanished(modseq.next().unwrap_or(modseq));
-    let records = VANISHED.records(view, key.all(&VANISHED).starting(first.bytes));
+    let records = VANISHED.records(view, key.range_in(&VANISHED).starting(first.bytes));
     records.map(|row| row.map(|((_, modseq), vanished)| (modseq, vanished)))
 }
 
@@ -281,14 +281,14 @@ pub fn subscriptions(
     tenant: TenantId,
     account: AccountId,
 ) -> Result<BTreeSet<MailboxName>, ReadError> {
-    let Subscriptions(names) = record(view, &keys::subscriptions(tenant, account))?.unwrap_or_default();
+    let Subscriptions(names) = record(view, &keys::subscriptions_key(tenant, account))?.unwrap_or_default();
     Ok(names)
 }
 
 /// Reads the ACL of a mailbox: the rights of all existing accounts except the mailbox's owner.
 pub fn acl(view: &View, key: MailboxKey) -> Result<Vec<(AccountId, Rights)>, ReadError> {
     let mut current = Vec::new();
-    for (grantee, rights) in record::<Acl>(view, &key.acl())?.unwrap_or_default().0 {
+    for (grantee, rights) in record::<Acl>(view, &key.acl_key())?.unwrap_or_default().0 {
         if grantee == ANYONE || view.has(&keys::account_state(key.tenant, grantee))? {
             current.push((grantee, rights));
         }
@@ -322,7 +322,7 @@ fn compute_rights(
 
     let is_member = groups.get(&key.account).is_some_and(|group| group.has_mailbox);
     let mut rights = if is_member { MEMBER_RIGHTS } else { Rights::NONE };
-    let Acl(acl) = undamaged(view, &key.acl())?.unwrap_or_default();
+    let Acl(acl) = undamaged(view, &key.acl_key())?.unwrap_or_default();
     for (grantee, granted) in acl {
         if grantee == account || grantee == ANYONE || groups.contains_key(&grantee) {
             rights = rights.with(granted);
@@ -340,7 +340,8 @@ pub fn shared_with(
     let groups = groups_of(view, tenant, account)?;
     let mut candidates = BTreeSet::new();
     for grantee in groups.keys().copied().chain([account, ANYONE]) {
-        let SharedMailboxes(index) = undamaged(view, &keys::shared(tenant, grantee))?.unwrap_or_default();
+        let SharedMailboxes(index) =
+            undamaged(view, &keys::shared_mailboxes_key(tenant, grantee))?.unwrap_or_default();
         candidates.extend(index);
     }
     for (&group, _) in groups.iter().filter(|(_, group)| group.has_mailbox) {
@@ -371,7 +372,8 @@ pub fn metadata(
     mailbox: Option<MailboxId>,
     user: AccountId,
 ) -> Result<BTreeMap<String, Bytes>, ReadError> {
-    let Metadata(mut by_user) = record(view, &keys::metadata(tenant, account, mailbox))?.unwrap_or_default();
+    let Metadata(mut by_user) =
+        record(view, &keys::metadata_key(tenant, account, mailbox))?.unwrap_or_default();
     let visible = [None, Some(user)].map(|user| by_user.remove(&user).unwrap_or_default());
     Ok(visible.into_iter().flatten().collect())
 }
@@ -381,7 +383,7 @@ pub fn metadata_bytes(view: &View, tenant: TenantId, account: AccountId) -> Resu
     let mailboxes = names(view, tenant, account)?.into_iter().map(|(_, id)| Some(id));
     let mut bytes = 0;
     for mailbox in mailboxes.chain([None]) {
-        let stored = view.get(&keys::metadata(tenant, account, mailbox))?;
+        let stored = view.get(&keys::metadata_key(tenant, account, mailbox))?;
         bytes += stored.map_or(0, |record| record.len());
     }
     Ok(bytes)
@@ -389,6 +391,6 @@ pub fn metadata_bytes(view: &View, tenant: TenantId, account: AccountId) -> Resu
 
 /// Reads the UID up to which a mailbox's messages were reported as `\Recent`; 0 if none were.
 pub fn recent_mark(view: &View, key: MailboxKey) -> Result<Uid, StoreError> {
-    let RecentMark(mark) = undamaged(view, &key.recent())?.unwrap_or_default();
+    let RecentMark(mark) = undamaged(view, &key.recent_uid_key())?.unwrap_or_default();
     Ok(mark)
 }

@@ -23,7 +23,7 @@ pub fn saved_after<'v, R: Record>(
     after: Option<&str>,
 ) -> impl Iterator<Item = Result<(String, R), StoreError>> + use<'v, R> {
     let after = after.map(|name| table.named(tenant, name).bytes);
-    table.records(view, table.of_tenant(tenant).after(after.as_deref()))
+    table.records(view, table.tenant_range(tenant).after(after.as_deref()))
 }
 
 /// Reads a page of at most `limit` of a tenant's records in a table, sorted by name, beginning after the name `after`.
@@ -35,6 +35,6 @@ pub fn all_saved<R: Record>(
     limit: usize,
 ) -> Result<Page<(String, R)>, StoreError> {
     let after = after.map(|name| table.named(tenant, name).bytes);
-    let range = table.of_tenant(tenant).after(after.as_deref());
+    let range = table.tenant_range(tenant).after(after.as_deref());
     table.page(view, range, limit)
 }

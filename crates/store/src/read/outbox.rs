@@ -31,7 +31,7 @@ pub fn submitted_envelope(
 /// The accounts of all tenants that have submissions or snoozes.
 pub fn accounts_with_outbox(view: &View) -> Result<Vec<(TenantId, AccountId)>, StoreError> {
     let mut accounts = Vec::new();
-    for row in OUTBOXES.all(view)? {
+    for row in OUTBOXES.records_of_all_tenants(view)? {
         let (tenant, name, outbox) = row?;
         let is_empty = outbox.submissions.is_empty() && outbox.snoozes.is_empty();
         if !is_empty && let Ok(account) = name.parse() {

@@ -84,7 +84,7 @@ pub fn deleted_accounts(
     tenant: TenantId,
 ) -> Result<Vec<(AccountId, DeletedAccount)>, StoreError> {
     DELETED_ACCOUNTS
-        .records(view, DELETED_ACCOUNTS.of_tenant(tenant))
+        .records(view, DELETED_ACCOUNTS.tenant_range(tenant))
         .collect()
 }
 
@@ -98,6 +98,6 @@ pub fn policy_keys(view: &View, tenant: TenantId) -> Result<Vec<Key>, StoreError
         *FACTOR_RULES,
         *SELF_SERVICE_RULES,
     ]
-    .map(|table| table.of_tenant(tenant));
+    .map(|table| table.tenant_range(tenant));
     ranges.into_iter().flat_map(|range| view.keys(range)).collect()
 }

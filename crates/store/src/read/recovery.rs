@@ -8,7 +8,7 @@ use crate::{engine::StoreError, key::recovery::RECOVERIES, record::recovery::Rec
 /// The recovery records of all tenants that the view may read.
 pub fn all_recoveries(view: &View) -> Result<Vec<(AccountId, Recovery)>, StoreError> {
     let mut found = Vec::new();
-    for row in RECOVERIES.all(view)? {
+    for row in RECOVERIES.records_of_all_tenants(view)? {
         let (_, name, recovery) = row?;
         if let Ok(account) = name.parse() {
             found.push((account, recovery));

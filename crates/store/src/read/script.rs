@@ -14,7 +14,7 @@ pub const RULES_NAME: &str = "(rules)";
 
 /// The names of the scripts of an account.
 pub fn script_list(view: &View, tenant: TenantId, account: AccountId) -> Result<ScriptList, ReadError> {
-    Ok(record(view, &keys::list(tenant, account))?.unwrap_or_default())
+    Ok(record(view, &keys::script_list_key(tenant, account))?.unwrap_or_default())
 }
 
 /// The text of a script.
@@ -27,17 +27,18 @@ pub fn read_script(
     if name.len() > MAX_NAME_OCTETS {
         return Ok(None);
     }
-    Ok(record(view, &keys::source(tenant, account, name))?.map(|ScriptSource(source)| source))
+    Ok(record(view, &keys::script_source_key(tenant, account, name))?.map(|ScriptSource(source)| source))
 }
 
 /// The rules of an account.
 pub fn mail_rules(view: &View, tenant: TenantId, account: AccountId) -> Result<MailRules, ReadError> {
-    Ok(record(view, &keys::rules(tenant, account))?.unwrap_or_default())
+    Ok(record(view, &keys::mail_rules_key(tenant, account))?.unwrap_or_default())
 }
 
 /// Whether an account has rules or an active script.
 pub fn has_scripts(view: &View, tenant: TenantId, account: AccountId) -> Result<bool, ReadError> {
-    Ok(view.has(&keys::rules(tenant, account))? || script_list(view, tenant, account)?.active.is_some())
+    Ok(view.has(&keys::mail_rules_key(tenant, account))?
+        || script_list(view, tenant, account)?.active.is_some())
 }
 
 /// Names and texts of the scripts that run at delivery: the rules, then the active script.
@@ -46,7 +47,7 @@ pub fn read_active_scripts(
     tenant: TenantId,
     account: AccountId,
 ) -> Result<Vec<(String, String)>, ReadError> {
-    let rules: Option<MailRules> = record(view, &keys::rules(tenant, account))?;
+    let rules: Option<MailRules> = record(view, &keys::mail_rules_key(tenant, account))?;
     let mut scripts = Vec::new();
     if let Some(rules) = rules {
         scripts.push((RULES_NAME.to_owned(), rules.source));

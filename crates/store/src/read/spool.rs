@@ -60,7 +60,7 @@ pub fn tenants_with_due_in(
 
 /// Finds the tenant in whose spool a message is.
 pub fn tenant_of(view: &View, id: MessageId) -> Result<Option<TenantId>, StoreError> {
-    super::claims::find_owner(view, tenants(view), |tenant| view.has(&keys::message(tenant, id)))
+    super::claims::find_owning_tenant(view, tenants(view), |tenant| view.has(&keys::message(tenant, id)))
 }
 
 /// A pending recipient and its message.
@@ -111,7 +111,7 @@ pub fn recipients(
     tenant: TenantId,
     message: MessageId,
 ) -> Result<Vec<(RecipientNumber, SpoolRecipient)>, StoreError> {
-    let records = RECIPIENTS.records(view, keys::recipients(tenant, message));
+    let records = RECIPIENTS.records(view, keys::recipients_range(tenant, message));
     records
         .map(|row| row.map(|((_, number), recipient)| (number, recipient)))
         .collect()

@@ -6,8 +6,8 @@ use super::Page;
 use crate::{
     engine::{Row, StoreError},
     key::{
-        Key, KeyPart, KeyRange, PREFIX_OCTETS, Partition, Prefix, Table, TableId, after_prefix, partition_of,
-        successor, tenant_of,
+        Key, KeyPart, KeyRange, PREFIX_OCTETS, Partition, Prefix, Table, TableId, first_key_after_prefix,
+        next_possible_key, partition_of, tenant_of,
     },
     record::Record,
     view::View,
@@ -15,7 +15,7 @@ use crate::{
 
 impl<I: KeyPart, R: Record> Table<I, R> {
     /// Decodes a row. A damaged row is counted and logged, and yields `None`.
-    pub(super) fn undamaged(&self, view: &View, (key, value): &Row) -> Option<(TenantId, I, R)> {
+    pub(super) fn decode_if_undamaged(&self, view: &View, (key, value): &Row) -> Option<(TenantId, I, R)> {
         let decoded = self.decode(key, value);
         decoded.inspect_err(|damaged| view.report(damaged)).ok()
     }
@@ -31,7 +31,7 @@ impl<I: KeyPart, R: Record> Table<I, R> {
         let mut next = None;
         for (number, row) in (1..=limit).zip(view.rows(range)) {
             let row = row?;
-            if let Some((_, id, record)) = self.undamaged(view, &row) {
+            if let Some((_, id, record)) = self.decode_if_undamaged(view, &row) {
                 rows.push((id, record));
             }
             if number == limit {
@@ -58,18 +58,21 @@ impl<I: KeyPart, R: Record> Table<I, R> {
         view: &'v View,
         range: KeyRange,
     ) -> impl Iterator<Item = Result<(I, R), StoreError>> {
-        let decode = move |row| self.undamaged(view, &row).map(|(_, id, record)| (id, record));
+        let decode = move |row| {
+            self.decode_if_undamaged(view, &row)
+                .map(|(_, id, record)| (id, record))
+        };
         view.rows(range)
             .filter_map(move |row| row.map(decode).transpose())
     }
 
     /// Iterates over this table's records of all tenants. Damaged records are reported and left out.
-    pub(crate) fn all<'v>(
+    pub(crate) fn records_of_all_tenants<'v>(
         &'v self,
         view: &'v View,
     ) -> Result<impl Iterator<Item = Result<(TenantId, I, R), StoreError>>, StoreError> {
         let rows = self.rows(view)?;
-        Ok(rows.filter_map(|row| row.map(|row| self.undamaged(view, &row)).transpose()))
+        Ok(rows.filter_map(|row| row.map(|row| self.decode_if_undamaged(view, &row)).transpose()))
     }
 }
 
@@ -117,7 +120,7 @@ impl TableId {
         let mut found = Vec::new();
         while let Some(Key { bytes, .. }) = view.first_key(rest.clone())? {
             let Some(prefix @ [partition @ .., kind]) = bytes.first_chunk::<PREFIX_OCTETS>() else {
-                rest = rest.starting(successor(&bytes));
+                rest = rest.starting(next_possible_key(&bytes));
                 continue;
             };
             if *kind == self.kind {
@@ -129,7 +132,7 @@ impl TableId {
             let next = if *kind < self.kind {
                 Some(partition.to_vec())
             } else {
-                after_prefix(partition)
+                first_key_after_prefix(partition)
             };
             let Some(mut next) = next else { break };
             next.resize(partition.len(), 0);

@@ -86,13 +86,13 @@ const ERASURE_PAGE_SIZE: usize = 32;
 /// Records that depend on each other are removed by the usual commands, so that the store is consistent after each command.
 pub fn next_erasure(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     for step in [
-        erase_queued_mail,
-        erase_accounts,
-        erase_archive,
-        erase_stored_mail,
-        erase_deleted_mail,
-        erase_names,
-        erase_other_keys,
+        commands_to_erase_queued_mail,
+        commands_to_erase_accounts,
+        commands_to_erase_archive,
+        commands_to_erase_stored_mail,
+        commands_to_erase_deleted_mail,
+        commands_to_erase_aliases_domains_and_tenant,
+        commands_to_erase_other_keys,
     ] {
         let commands = step(view, tenant)?;
         if !commands.is_empty() {
@@ -102,7 +102,7 @@ pub fn next_erasure(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadE
     Ok(Vec::new())
 }
 
-fn erase_queued_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+fn commands_to_erase_queued_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     let mut commands = Vec::new();
     for partition in spool::partitions_with_messages(view, tenant)? {
         for (message, _) in spool::messages(view, tenant, partition, None, ERASURE_PAGE_SIZE)?.rows {
@@ -123,10 +123,10 @@ fn erase_queued_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, Read
     Ok(commands)
 }
 
-fn erase_accounts(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+fn commands_to_erase_accounts(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     let mut commands = Vec::new();
     let retired = DELETED_ACCOUNTS
-        .page(view, DELETED_ACCOUNTS.of_tenant(tenant), ERASURE_PAGE_SIZE)?
+        .page(view, DELETED_ACCOUNTS.tenant_range(tenant), ERASURE_PAGE_SIZE)?
         .rows;
     let mut rows = directory::accounts_page(view, tenant, None, ERASURE_PAGE_SIZE)?.rows;
     rows.extend(retired.into_iter().map(|(id, deleted)| (id, deleted.account)));
@@ -145,9 +145,9 @@ fn erase_accounts(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadErr
     Ok(commands)
 }
 
-fn erase_archive(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+fn commands_to_erase_archive(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     let rows = ARCHIVED
-        .page(view, ARCHIVED.of_tenant(tenant), MAX_EXPUNGED)?
+        .page(view, ARCHIVED.tenant_range(tenant), MAX_EXPUNGED)?
         .rows;
     let messages: Vec<_> = rows.into_iter().map(|(id, _)| id).collect();
     if messages.is_empty() {
@@ -156,12 +156,12 @@ fn erase_archive(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadErro
     Ok(vec![Command::ExpireArchived(ExpireArchived { tenant, messages })])
 }
 
-fn erase_stored_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+fn commands_to_erase_stored_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     Ok(Vec::from_iter(next_reap(view, tenant)?.map(Command::Reap)))
 }
 
-fn erase_deleted_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
-    let names = EXPUNGED.ids(view, EXPUNGED.of_tenant(tenant), MAX_EXPUNGED)?;
+fn commands_to_erase_deleted_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+    let names = EXPUNGED.ids(view, EXPUNGED.tenant_range(tenant), MAX_EXPUNGED)?;
     if names.is_empty() {
         return Ok(Vec::new());
     }
@@ -169,10 +169,13 @@ fn erase_deleted_mail(view: &View, tenant: TenantId) -> Result<Vec<Command>, Rea
 }
 
 /// Builds the commands that delete a tenant's aliases; when none are left, its domains; and finally the tenant itself.
-fn erase_names(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+fn commands_to_erase_aliases_domains_and_tenant(
+    view: &View,
+    tenant: TenantId,
+) -> Result<Vec<Command>, ReadError> {
     let mut commands = Vec::new();
     for (_, row) in ADDRESSES
-        .page(view, ADDRESSES.of_tenant(tenant), ERASURE_PAGE_SIZE)?
+        .page(view, ADDRESSES.tenant_range(tenant), ERASURE_PAGE_SIZE)?
         .rows
     {
         let address = row.address;
@@ -180,7 +183,7 @@ fn erase_names(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError>
     }
     if commands.is_empty() {
         for (name, _) in DOMAINS
-            .page(view, DOMAINS.of_tenant(tenant), ERASURE_PAGE_SIZE)?
+            .page(view, DOMAINS.tenant_range(tenant), ERASURE_PAGE_SIZE)?
             .rows
         {
             commands.push(Command::DeleteDomain(DeleteDomain { tenant, name }));
@@ -194,7 +197,7 @@ fn erase_names(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError>
     Ok(commands)
 }
 
-fn erase_other_keys(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
+fn commands_to_erase_other_keys(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     let mut commands = Vec::new();
     for space in Keyspace::with_tables() {
         let keys = view.keys(KeyRange::prefix(space, tenant.get().to_be_bytes()));

@@ -76,7 +76,7 @@ pub fn next_account<R: Record>(
     tenant: TenantId,
     after: Option<&[u8]>,
 ) -> Result<Option<AccountId>, StoreError> {
-    let first = view.first_key(table.of_tenant(tenant).after(after))?;
+    let first = view.first_key(table.tenant_range(tenant).after(after))?;
     Ok(first
         .and_then(|key| table.parse(&key.bytes))
         .map(|(_, (account, _))| account))
@@ -90,7 +90,7 @@ pub fn forget_account<R: Record>(
     account: AccountId,
 ) -> Result<Option<Command>, StoreError> {
     let keys = view.keys(table.of_account(tenant, account)).take(MAX_BATCH);
-    Ok(build_deletion(keys.collect::<Result<_, _>>()?))
+    Ok(build_delete_command(keys.collect::<Result<_, _>>()?))
 }
 
 /// Builds a command that deletes the next Message-ID and merge records of threads without messages; `None` if there are none.
@@ -137,10 +137,10 @@ pub fn forget_empty_threads(
         .filter(|(_, root)| !used.contains(root))
         .take(MAX_BATCH - keys.len());
     keys.extend(merges.map(|(thread, _)| THREAD_MERGES.entry(tenant, account, *thread)));
-    Ok(build_deletion(keys))
+    Ok(build_delete_command(keys))
 }
 
-fn build_deletion(keys: Vec<Key>) -> Option<Command> {
+fn build_delete_command(keys: Vec<Key>) -> Option<Command> {
     if keys.is_empty() {
         return None;
     }

@@ -13,7 +13,7 @@ use crate::{
     engine::{Row, StoreError},
     key::{
         KeyRange, PREFIX_OCTETS,
-        trail::{STEPS, TrailKey, steps},
+        trail::{STEPS, TrailKey, history_range},
     },
     record::trail::TrailStep,
     view::View,
@@ -26,7 +26,7 @@ pub fn of_message(
     tenant: TenantId,
     message: MessageId,
 ) -> Result<Vec<(TrailKey, TrailStep)>, StoreError> {
-    let found = STEPS.records(view, steps(tenant, message));
+    let found = STEPS.records(view, history_range(tenant, message));
     let found = found.map(|row| row.map(|(key, step)| (key, step.restore_ids(message))));
 
     // The history's entries are stored by recipient and attempt number, but are returned by time. The clock may have jumped back,
@@ -59,8 +59,8 @@ pub fn of_message(
 
 /// Finds the tenant that has the history of a message.
 pub fn tenant_of(view: &View, message: MessageId) -> Result<Option<TenantId>, StoreError> {
-    super::claims::find_owner(view, tenants(view), |tenant| {
-        Ok(view.first_key(steps(tenant, message))?.is_some())
+    super::claims::find_owning_tenant(view, tenants(view), |tenant| {
+        Ok(view.first_key(history_range(tenant, message))?.is_some())
     })
 }
 
@@ -131,17 +131,17 @@ pub fn newest_first(
     // batches of growing size.
     let mut heap = BinaryHeap::new();
     for prefix in STEPS.prefixes(view, None)? {
-        read_backwards(view, &[&prefix[..], &end].concat(), 1, &mut heap)?;
+        read_older_entries_into_heap(view, &[&prefix[..], &end].concat(), 1, &mut heap)?;
     }
 
     while let Some((_, row, next_limit)) = heap.pop() {
         if let Some(limit) = next_limit {
-            read_backwards(view, &row.0, limit, &mut heap)?;
+            read_older_entries_into_heap(view, &row.0, limit, &mut heap)?;
         }
 
         let is_first = STEPS.parse(&row.0).is_none_or(|(_, key)| key.recipient.is_none());
         if is_first
-            && let Some((tenant, key, step)) = STEPS.undamaged(view, &row)
+            && let Some((tenant, key, step)) = STEPS.decode_if_undamaged(view, &row)
             && each(tenant, key.message, step).is_break()
         {
             break;
@@ -153,15 +153,15 @@ pub fn newest_first(
 /// An entry of a delivery history while it waits in the merge heap of [`newest_first`]. The fields are: the entry's key without
 /// its prefix, by which the heap sorts; the stored row; and, for the last entry of a full batch, how many entries to read next
 /// from the same partition.
-type QueuedStep = (Option<Vec<u8>>, Row, Option<usize>);
+type HistoryEntryInHeap = (Option<Vec<u8>>, Row, Option<usize>);
 
 /// Reads at most `limit` delivery history entries that directly precede the key `before` in its partition, and adds them to the
 /// merge heap.
-fn read_backwards(
+fn read_older_entries_into_heap(
     view: &View,
     before: &[u8],
     limit: usize,
-    heap: &mut BinaryHeap<QueuedStep>,
+    heap: &mut BinaryHeap<HistoryEntryInHeap>,
 ) -> Result<(), StoreError> {
     let prefix = before
         .get(..PREFIX_OCTETS)

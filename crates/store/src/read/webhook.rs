@@ -51,7 +51,7 @@ pub fn attempts_before(
 ) -> Result<Vec<String>, StoreError> {
     let names = |range, limit| WEBHOOK_ATTEMPTS.ids(view, range, limit);
     let lowest = Id::compose(time, NodeId::new(0), 0);
-    let mut rest = WEBHOOK_ATTEMPTS.of_tenant(tenant);
+    let mut rest = WEBHOOK_ATTEMPTS.tenant_range(tenant);
     while let Some((webhook, _)) = names(rest.clone(), 1)?
         .first()
         .and_then(|name| name.split_once('/'))

@@ -15,12 +15,12 @@ impl Rebuild<'_> {
     pub(super) fn rebuild_objects(&self) -> Result<(), StoreError> {
         let view = self.view();
         let mut usage = BucketUsage::default();
-        for row in OBJECTS.all(&view)? {
+        for row in OBJECTS.records_of_all_tenants(&view)? {
             let (tenant, (id, _), object) = row?;
             let name = &object.name;
             if !self.has(&blob::blob(tenant, id))? {
-                self.put(&bucket::unused(name.upload.timestamp(), name), name)?;
-                self.delete(bucket::used(name))?;
+                self.put(&bucket::unused_object_key(name.upload.timestamp(), name), name)?;
+                self.delete(bucket::used_object_key(name))?;
                 continue;
             }
             usage = usage.plus(&object);
@@ -32,19 +32,19 @@ impl Rebuild<'_> {
         }
 
         // An object that is in use must not stay on the list of objects to delete.
-        for row in UNUSED_OBJECTS.all(&view)? {
+        for row in UNUSED_OBJECTS.records_of_all_tenants(&view)? {
             let (_, (since, _), name) = row?;
             if self
-                .get(&bucket::used(&name))?
+                .get(&bucket::used_object_key(&name))?
                 .is_some_and(|used: StoredObject| used.name == name)
             {
-                self.delete(bucket::unused(since, &name))?;
+                self.delete(bucket::unused_object_key(since, &name))?;
             }
         }
 
         if usage.objects == 0 {
             return Ok(());
         }
-        self.put(&bucket::usage(), &usage)
+        self.put(&bucket::usage_key(), &usage)
     }
 }

@@ -28,9 +28,9 @@ impl Rebuild<'_> {
     /// Removes deleted collections, and recreates each collection of which only items are left.
     pub(super) fn recover_collections(&self) -> Result<(), StoreError> {
         let view = self.view();
-        for row in COLLECTION_TOMBSTONES.all(&view)? {
+        for row in COLLECTION_TOMBSTONES.records_of_all_tenants(&view)? {
             let (tenant, id, row) = row?;
-            self.delete(MailboxKey::new(tenant, row.owner, id).collection())?;
+            self.delete(MailboxKey::new(tenant, row.owner, id).collection_key())?;
         }
 
         for row in ITEMS.rows(&view)? {
@@ -39,10 +39,10 @@ impl Rebuild<'_> {
                 continue;
             };
             let key = Key::new(ITEMS.space, &*key);
-            if self.has(&COLLECTIONS.sibling(&key))? || self.has(&keys::tombstone(tenant, id))? {
+            if self.has(&COLLECTIONS.related_key(&key))? || self.has(&keys::tombstone(tenant, id))? {
                 continue;
             }
-            let state: Option<CollectionState> = self.get(&COLLECTION_STATES.sibling(&key))?;
+            let state: Option<CollectionState> = self.get(&COLLECTION_STATES.related_key(&key))?;
             match state
                 .map(|state| state.owner)
                 .or(self.find_only_account_in_partition(&key)?)
@@ -51,7 +51,7 @@ impl Rebuild<'_> {
                     let shown = self.account_label(tenant, owner)?;
                     (self.lost)(format!("the record of collection {} of {shown}", recovered(id)));
                     self.put(
-                        &COLLECTIONS.sibling(&key),
+                        &COLLECTIONS.related_key(&key),
                         &build_recovered_collection(owner, id, &item),
                     )?;
                 }
@@ -68,11 +68,11 @@ impl Rebuild<'_> {
     /// before.
     pub(super) fn rebuild_collections(&self) -> Result<(), StoreError> {
         let view = self.view();
-        for row in COLLECTIONS.all(&view)? {
+        for row in COLLECTIONS.records_of_all_tenants(&view)? {
             let (tenant, id, row) = row?;
             self.rebuild_collection(MailboxKey::new(tenant, row.owner, id), row)?;
         }
-        for row in COLLECTION_TOMBSTONES.all(&view)? {
+        for row in COLLECTION_TOMBSTONES.records_of_all_tenants(&view)? {
             let (tenant, id, row) = row?;
             let key = MailboxKey::new(tenant, row.owner, id);
             for item in items(&view, key, TOP) {
@@ -82,7 +82,7 @@ impl Rebuild<'_> {
                 {
                     self.delete(blob)?;
                 }
-                self.delete(key.item(item.id))?;
+                self.delete(key.item_key(item.id))?;
             }
             self.delete(keys::tombstone(tenant, id))?;
         }
@@ -99,14 +99,16 @@ impl Rebuild<'_> {
             self.account_label(tenant, owner)?
         );
 
-        let list: CollectionList = self.get(&keys::list(tenant, owner))?.unwrap_or_default();
+        let list: CollectionList = self
+            .get(&keys::collection_list_key(tenant, owner))?
+            .unwrap_or_default();
         for other in list.own {
             let other: Option<CollectionRow> =
-                self.get(&MailboxKey::new(tenant, owner, other).collection())?;
+                self.get(&MailboxKey::new(tenant, owner, other).collection_key())?;
             if other.is_some_and(|other| other.name == row.name && other.kind.shares_names_with(row.kind)) {
                 row.name = recovered(id);
                 (self.lost)(format!("which of two is {shown}: the other one is {}", row.name));
-                self.put(&key.collection(), &row)?;
+                self.put(&key.collection_key(), &row)?;
             }
         }
 
@@ -120,7 +122,7 @@ impl Rebuild<'_> {
             account.usage.octets += state.octets;
         })?;
         self.update_tenant_counters(tenant, |tenant| tenant.usage.octets += state.octets)?;
-        self.put(&key.collection_state(), &state)
+        self.put(&key.collection_state_key(), &state)
     }
 
     fn change_list(
@@ -129,9 +131,11 @@ impl Rebuild<'_> {
         account: AccountId,
         change: impl FnOnce(&mut CollectionList) -> bool,
     ) -> Result<(), StoreError> {
-        let mut list = self.get(&keys::list(tenant, account))?.unwrap_or_default();
+        let mut list = self
+            .get(&keys::collection_list_key(tenant, account))?
+            .unwrap_or_default();
         if self.has(&account_state(tenant, account))? && change(&mut list) {
-            self.put(&keys::list(tenant, account), &list)?;
+            self.put(&keys::collection_list_key(tenant, account), &list)?;
         }
         Ok(())
     }
@@ -140,7 +144,7 @@ impl Rebuild<'_> {
     /// reports.
     fn rebuild_items(&self, key: MailboxKey, shown: &str) -> Result<CollectionState, StoreError> {
         let view = self.view();
-        let old = self.get(&key.collection_state())?;
+        let old = self.get(&key.collection_state_key())?;
         let mut state = CollectionState {
             items: 0,
             octets: 0,
@@ -163,18 +167,18 @@ impl Rebuild<'_> {
                     .is_none()
             {
                 (self.lost)(format!("item {} in {shown}", item.name));
-                self.delete(key.item(item.id))?;
+                self.delete(key.item_key(item.id))?;
                 continue;
             }
             if !folders.contains(&item.parent) {
                 (self.lost)(format!("the folder of item {} in {shown}", item.name));
                 item.parent = TOP;
             }
-            while self.has(&key.item_name(item.parent, &item.name))? {
+            while self.has(&key.item_name_key(item.parent, &item.name))? {
                 item.name = format!("{}-{}", recovered(item.id), item.name);
             }
             if let Some(uid) = &item.uid
-                && self.has(&key.item_uid(uid))?
+                && self.has(&key.item_uid_key(uid))?
             {
                 item.uid = None;
             }
@@ -182,17 +186,17 @@ impl Rebuild<'_> {
             state.modseq = ModSeq::new(state.modseq.get().saturating_add(1));
             item.modseq = state.modseq;
             item.children = 0;
-            for entry in key.item_indexes(&item) {
+            for entry in key.item_index_keys(&item) {
                 self.put(&entry, &IndexedItem(item.id))?;
             }
-            self.put(&key.item(item.id), &item)?;
+            self.put(&key.item_key(item.id), &item)?;
             *children.entry(item.parent).or_default() += 1;
             state.items += 1;
             state.octets += item.octets();
         }
 
         for (folder, children) in children {
-            self.update(&key.item(folder), |item: &mut Item| item.children = children)?;
+            self.update(&key.item_key(folder), |item: &mut Item| item.children = children)?;
         }
         Ok(state)
     }

@@ -33,14 +33,14 @@ impl Rebuild<'_> {
     /// Recreates each account of which only the address, mailboxes or collections are left.
     pub(super) fn recover_accounts(&self) -> Result<(), StoreError> {
         let view = self.view();
-        for row in ADDRESSES.all(&view)? {
+        for row in ADDRESSES.records_of_all_tenants(&view)? {
             let (tenant, lookup_key, row) = row?;
             if let AddressOwner::Account(id) = row.owner {
                 self.delete(directory::address(tenant, &lookup_key))?;
                 self.ensure_account(tenant, id, Some(row.address))?;
             }
         }
-        for row in DELETED_ACCOUNTS.all(&view)? {
+        for row in DELETED_ACCOUNTS.records_of_all_tenants(&view)? {
             let (tenant, id, _) = row?;
             // The account exists both as live and as deleted, because its deletion or its restoration is partly lost. The live
             // record wins.
@@ -48,15 +48,15 @@ impl Rebuild<'_> {
                 self.delete(deleted_account(tenant, id))?;
             }
         }
-        for row in MAILBOXES.all(&view)? {
+        for row in MAILBOXES.records_of_all_tenants(&view)? {
             let (tenant, _, row) = row?;
             self.ensure_account(tenant, row.owner, None)?;
         }
-        for row in COLLECTIONS.all(&view)? {
+        for row in COLLECTIONS.records_of_all_tenants(&view)? {
             let (tenant, _, row) = row?;
             self.ensure_account(tenant, row.owner, None)?;
         }
-        for row in ACCOUNT_STATES.all(&view)? {
+        for row in ACCOUNT_STATES.records_of_all_tenants(&view)? {
             let (tenant, id, _) = row?;
             if !self.has_account(tenant, id)? {
                 self.delete(mailbox::account_state(tenant, id))?;
@@ -112,7 +112,7 @@ impl Rebuild<'_> {
 
     /// Makes up an address for a recovered account, in the first domain of its tenant.
     fn recovered_address(&self, tenant: TenantId, id: AccountId) -> Result<EmailAddress, StoreError> {
-        let domains = DOMAINS.of_tenant(tenant);
+        let domains = DOMAINS.tenant_range(tenant);
         let domains = DOMAINS.page(&self.view(), domains, 1)?.rows;
         // A tenant without domains gets a name under `.invalid` (RFC 2606 §2). The name has the tenant's id, because a domain
         // belongs to one tenant.
@@ -123,28 +123,28 @@ impl Rebuild<'_> {
 
     pub(super) fn rebuild_directory(&self) -> Result<(), StoreError> {
         let view = self.view();
-        for row in TENANTS.all(&view)? {
+        for row in TENANTS.records_of_all_tenants(&view)? {
             let (id, (), row) = row?;
             self.rebuild_tenant(id, &row)?;
         }
-        for row in TENANT_STATES.all(&view)? {
+        for row in TENANT_STATES.records_of_all_tenants(&view)? {
             let (id, (), _) = row?;
             self.update_tenant_counters(id, |_| {})?;
         }
-        for row in DOMAINS.all(&view)? {
+        for row in DOMAINS.records_of_all_tenants(&view)? {
             let (tenant, _, row) = row?;
             self.rebuild_domain(tenant, row)?;
         }
-        for row in ACCOUNTS.all(&view)? {
+        for row in ACCOUNTS.records_of_all_tenants(&view)? {
             let (tenant, id, row) = row?;
             self.rebuild_account(tenant, id, row)?;
         }
-        for row in DELETED_ACCOUNTS.all(&view)? {
+        for row in DELETED_ACCOUNTS.records_of_all_tenants(&view)? {
             let (tenant, id, row) = row?;
             self.reset_account_state(tenant, id, &row.account)?;
             self.update_tenant_counters(tenant, |_| {})?;
         }
-        for row in ADDRESSES.all(&view)? {
+        for row in ADDRESSES.records_of_all_tenants(&view)? {
             let (tenant, _, row) = row?;
             if !matches!(row.owner, AddressOwner::Account(_)) {
                 self.rebuild_address(tenant, &row)?;
@@ -275,12 +275,12 @@ impl Rebuild<'_> {
         self.remove_records_without_owner(&SUBSCRIPTIONS, &ACCOUNT_STATES)?;
         self.remove_records_without_owner(&ACCOUNT_METADATA, &ACCOUNT_STATES)?;
         self.remove_records_without_owner(&PROFILES, &ACCOUNT_STATES)?;
-        for row in MAILBOXES.all(&self.view())? {
+        for row in MAILBOXES.records_of_all_tenants(&self.view())? {
             let (tenant, id, row) = row?;
             for (grantee, _) in
                 acl(&self.view(), MailboxKey::new(tenant, row.owner, id)).map_err(impossible)?
             {
-                let key = mailbox::shared(tenant, grantee);
+                let key = mailbox::shared_mailboxes_key(tenant, grantee);
                 let mut shared: SharedMailboxes = self.get(&key)?.unwrap_or_default();
                 shared.0.insert((row.owner, id));
                 self.put(&key, &shared)?;
@@ -297,9 +297,9 @@ impl Rebuild<'_> {
         for key in SCRIPT_LISTS.keys(&before)? {
             self.delete(key?)?;
         }
-        for row in SCRIPTS.all(&before)? {
+        for row in SCRIPTS.records_of_all_tenants(&before)? {
             let (tenant, (account, name), _) = row?;
-            let key = script::list(tenant, account);
+            let key = script::script_list_key(tenant, account);
             let old = crate::read::script::script_list(&before, tenant, account).map_err(impossible)?;
             let mut list: ScriptList = self.get(&key)?.unwrap_or_default();
             list.names.insert(name);

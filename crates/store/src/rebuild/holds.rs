@@ -16,7 +16,7 @@ const SALVAGE_HOLD_NAME: &str = "salvage";
 /// the salvaged record of those holds may be an older version.
 pub(crate) fn hold_all_tenants(engine: &dyn Engine, lost: &dyn Fn(String)) -> Result<(), StoreError> {
     let rebuild = Rebuild { engine, lost };
-    for row in TENANTS.all(&rebuild.view())? {
+    for row in TENANTS.records_of_all_tenants(&rebuild.view())? {
         let (tenant, (), _) = row?;
         rebuild.add_hold(&LEGAL_HOLDS.named(tenant, ONLY))?;
     }

@@ -53,18 +53,18 @@ impl Rebuild<'_> {
     /// Recreates each mailbox of which only the name, the counters or messages are left.
     pub(super) fn recover_mailboxes(&self) -> Result<(), StoreError> {
         let view = self.view();
-        for row in NAMES.all(&view)? {
+        for row in NAMES.records_of_all_tenants(&view)? {
             let (tenant, (account, name), row) = row?;
             self.delete(mailbox::name(tenant, account, &name))?;
             self.ensure_mailbox(MailboxKey::new(tenant, account, row.mailbox), Some(name))?;
         }
-        for row in STATES.all(&view)? {
+        for row in STATES.records_of_all_tenants(&view)? {
             let (tenant, id, row) = row?;
             self.ensure_mailbox(MailboxKey::new(tenant, row.owner, id), None)?;
         }
         for key in MESSAGES.keys(&view)? {
             let key = key?;
-            let mailbox_key = MAILBOXES.sibling(&key);
+            let mailbox_key = MAILBOXES.related_key(&key);
             let Some((tenant, id)) = MAILBOXES.parse(&mailbox_key.bytes) else {
                 continue;
             };
@@ -88,7 +88,7 @@ impl Rebuild<'_> {
     /// Guesses the owner of a record from the partition in its key: returns the account in that partition, if the partition has
     /// exactly one account.
     pub(super) fn find_only_account_in_partition(&self, key: &Key) -> Result<Option<AccountId>, StoreError> {
-        let accounts = ACCOUNT_STATES.sibling(key).bytes;
+        let accounts = ACCOUNT_STATES.related_key(key).bytes;
         let accounts = KeyRange::prefix(
             ACCOUNT_STATES.space,
             accounts
@@ -114,11 +114,11 @@ impl Rebuild<'_> {
 
     pub(super) fn rebuild_mailboxes(&self) -> Result<(), StoreError> {
         let view = self.view();
-        for row in BLOBS.all(&view)? {
+        for row in BLOBS.records_of_all_tenants(&view)? {
             let (tenant, id, row) = row?;
             self.put(&blob_key(tenant, id), &BlobRow { refs: 0, ..row })?;
         }
-        for row in MAILBOXES.all(&view)? {
+        for row in MAILBOXES.records_of_all_tenants(&view)? {
             let (tenant, id, row) = row?;
             let keys = MailboxKey::new(tenant, row.owner, id);
             if !self.has(&keys.state())? {
@@ -130,7 +130,7 @@ impl Rebuild<'_> {
             }
             self.rebuild_mailbox(keys, row)?;
         }
-        for row in TOMBSTONES.all(&view)? {
+        for row in TOMBSTONES.records_of_all_tenants(&view)? {
             let (tenant, id, row) = row?;
             self.purge_deleted_mailbox(&MailboxKey::new(tenant, row.owner, id))?;
         }
@@ -193,7 +193,7 @@ impl Rebuild<'_> {
         let keywords: Keywords = self.get(&keys.keywords())?.unwrap_or_default();
         let mut found = MailboxTotals::default();
         let mut lost_keywords = 0;
-        for message in MESSAGES.records(&self.view(), keys.all(&MESSAGES)) {
+        for message in MESSAGES.records(&self.view(), keys.range_in(&MESSAGES)) {
             let ((_, uid), mut message) = message?;
             found.last = uid;
             let next_document = message.document.next().unwrap_or(message.document);
@@ -238,7 +238,7 @@ impl Rebuild<'_> {
     }
 
     fn purge_deleted_mailbox(&self, keys: &MailboxKey) -> Result<(), StoreError> {
-        for message in MESSAGES.records(&self.view(), keys.all(&MESSAGES)) {
+        for message in MESSAGES.records(&self.view(), keys.range_in(&MESSAGES)) {
             let ((_, uid), message) = message?;
             let blob = blob_key(keys.tenant, message.blob());
             if self.get(&blob)?.is_some_and(|row: BlobRow| row.refs == 0) {
@@ -253,7 +253,7 @@ impl Rebuild<'_> {
     /// Puts messages that nothing refers to into the INBOX of a new account, one such account for each tenant.
     pub(super) fn recover_orphaned_messages(&self) -> Result<(), StoreError> {
         let mut found: BTreeMap<TenantId, (MailboxKey, Uid)> = BTreeMap::new();
-        for row in BLOBS.all(&self.view())? {
+        for row in BLOBS.records_of_all_tenants(&self.view())? {
             let (tenant, id, row) = row?;
             if row.refs > 0 {
                 continue;
@@ -293,7 +293,7 @@ impl Rebuild<'_> {
     /// Gives an INBOX to each account that lacks one, because such an account could not receive mail.
     pub(super) fn ensure_inboxes(&self) -> Result<(), StoreError> {
         let view = self.view();
-        for row in ACCOUNTS.all(&view)? {
+        for row in ACCOUNTS.records_of_all_tenants(&view)? {
             let (tenant, account, _) = row?;
             let inbox = MailboxName::inbox();
             let name = mailbox::name(tenant, account, &inbox);

@@ -23,7 +23,7 @@ use crate::{
 impl Rebuild<'_> {
     pub(super) fn rebuild_spool(&self) -> Result<(), StoreError> {
         let view = self.view();
-        for row in RECIPIENTS.all(&view)? {
+        for row in RECIPIENTS.records_of_all_tenants(&view)? {
             let (tenant, (id, number), row) = row?;
             let steps = trail::of_message(&view, tenant, id)?;
             let mut steps = steps.iter().filter(|(key, _)| key.recipient == Some(number));
@@ -37,7 +37,7 @@ impl Rebuild<'_> {
             self.delete(spool::recipient(tenant, id, number))?;
         }
 
-        for row in spool::MESSAGES.all(&view)? {
+        for row in spool::MESSAGES.records_of_all_tenants(&view)? {
             let (tenant, id, row) = row?;
             self.rebuild_queued_message(tenant, id, row)?;
         }
@@ -53,7 +53,7 @@ impl Rebuild<'_> {
     ) -> Result<(), StoreError> {
         let key = spool::message(tenant, id);
         let blob = row.blob(id);
-        let recipients = spool::recipients(tenant, id);
+        let recipients = spool::recipients_range(tenant, id);
         let recipients: Vec<((_, _), SpoolRecipient)> = RECIPIENTS
             .records(&self.view(), recipients)
             .collect::<Result<_, _>>()?;
@@ -86,7 +86,7 @@ impl Rebuild<'_> {
             if !is_whole {
                 (self.lost)(format!("queued message {id} for {}", pending.address));
                 self.delete(spool::recipient(tenant, id, recipient))?;
-            } else if let Some(due) = DueKey::of(id, recipient, row.priority, &pending) {
+            } else if let Some(due) = DueKey::for_recipient(id, recipient, row.priority, &pending) {
                 self.put(&due.key(tenant), &Due)?;
             }
         }

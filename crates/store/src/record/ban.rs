@@ -48,12 +48,12 @@ impl Ban {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Network {
     bits: u128,
-    /// The prefix length in IPv6 terms: 0 to 128, and at least [`MAPPED_BITS`] for an IPv4 network.
+    /// The prefix length in IPv6 terms: 0 to 128, and at least [`IPV4_MAPPED_PREFIX_BITS`] for an IPv4 network.
     prefix: u8,
 }
 
 /// Bits before the IPv4 address in an IPv4-mapped address.
-const MAPPED_BITS: u8 = 96;
+const IPV4_MAPPED_PREFIX_BITS: u8 = 96;
 
 impl Network {
     /// Returns the network that contains `address` and has this prefix length, counted in the address's own family. A prefix
@@ -62,10 +62,10 @@ impl Network {
     pub fn of(address: IpAddr, prefix: u8) -> Self {
         let address = address.to_canonical();
         let (address, prefix) = match address {
-            IpAddr::V4(v4) => (v4.to_ipv6_mapped(), MAPPED_BITS + prefix.min(32)),
+            IpAddr::V4(v4) => (v4.to_ipv6_mapped(), IPV4_MAPPED_PREFIX_BITS + prefix.min(32)),
             IpAddr::V6(v6) => (v6, prefix.min(128)),
         };
-        Self::masked(address.to_bits(), prefix)
+        Self::with_host_bits_cleared(address.to_bits(), prefix)
     }
 
     /// Returns the network that contains only this address.
@@ -84,11 +84,14 @@ impl Network {
     /// network would contain both IPv4 and IPv6 addresses.
     #[must_use]
     pub fn around(address: IpAddr, shared_bits: u8) -> Option<Self> {
-        let is_of_one_family = shared_bits >= MAPPED_BITS || address.to_canonical().is_ipv6();
+        let is_of_one_family = shared_bits >= IPV4_MAPPED_PREFIX_BITS || address.to_canonical().is_ipv6();
         if !is_of_one_family {
             return None;
         }
-        Some(Self::masked(Self::one(address).bits, shared_bits.min(128)))
+        Some(Self::with_host_bits_cleared(
+            Self::one(address).bits,
+            shared_bits.min(128),
+        ))
     }
 
     /// Returns the first address of the network.
@@ -104,26 +107,26 @@ impl Network {
     }
 
     /// Returns the first address and the prefix length, as they are stored in keys.
-    pub(crate) const fn parts(&self) -> ([u8; 16], u8) {
+    pub(crate) const fn octets_and_prefix(&self) -> ([u8; 16], u8) {
         (self.bits.to_be_bytes(), self.prefix)
     }
 
-    /// Makes a network from its first address and prefix length, as [`parts`](Self::parts) returns them. Returns `None` if the
+    /// Makes a network from its first address and prefix length, as [`octets_and_prefix`](Self::octets_and_prefix) returns them. Returns `None` if the
     /// prefix is too long, or if host bits are set.
-    pub(crate) fn from_parts(octets: [u8; 16], prefix: u8) -> Option<Self> {
+    pub(crate) fn from_octets_and_prefix(octets: [u8; 16], prefix: u8) -> Option<Self> {
         if prefix > 128 {
             return None;
         }
 
         let bits = u128::from_be_bytes(octets);
-        let network = Self::masked(bits, prefix);
+        let network = Self::with_host_bits_cleared(bits, prefix);
         if network.bits != bits {
             return None;
         }
         Some(network)
     }
 
-    const fn masked(bits: u128, prefix: u8) -> Self {
+    const fn with_host_bits_cleared(bits: u128, prefix: u8) -> Self {
         let mask = match 128_u8.checked_sub(prefix) {
             Some(128) => 0,
             Some(rest) => u128::MAX << rest,
@@ -139,7 +142,10 @@ impl Network {
 impl fmt::Display for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let address = Ipv6Addr::from_bits(self.bits);
-        let mapped = self.prefix.checked_sub(MAPPED_BITS).zip(address.to_ipv4_mapped());
+        let mapped = self
+            .prefix
+            .checked_sub(IPV4_MAPPED_PREFIX_BITS)
+            .zip(address.to_ipv4_mapped());
         match mapped {
             Some((32, v4)) => write!(f, "{v4}"),
             Some((prefix, v4)) => write!(f, "{v4}/{prefix}"),
@@ -178,7 +184,7 @@ impl FromStr for Network {
         // network is IPv4.
         let network = match address {
             IpAddr::V4(_) => Self::of(address, prefix),
-            IpAddr::V6(v6) => Self::masked(v6.to_bits(), prefix),
+            IpAddr::V6(v6) => Self::with_host_bits_cleared(v6.to_bits(), prefix),
         };
         if prefix > bits || network.bits != Self::one(address).bits {
             return Err(NotANetwork);
@@ -243,8 +249,8 @@ mod tests {
         fn printing_and_parsing_are_inverse(address: IpAddr, prefix: u8) {
             let network = Network::of(address, prefix);
             prop_assert_eq!(network.to_string().parse(), Ok(network));
-            let (octets, bits) = network.parts();
-            prop_assert_eq!(Network::from_parts(octets, bits), Some(network));
+            let (octets, bits) = network.octets_and_prefix();
+            prop_assert_eq!(Network::from_octets_and_prefix(octets, bits), Some(network));
             prop_assert!(network.contains(address));
             prop_assert_eq!(Network::around(address, bits), Some(network));
         }

@@ -22,7 +22,7 @@ pub(crate) const UNKNOWN_CHECKSUM: [u8; 32] = [0; 32];
 
 impl BlobRef {
     /// Whether data with this checksum can be the blob's data. Any checksum matches if the blob's checksum is unknown.
-    pub(crate) fn has_checksum(&self, checksum: &[u8; 32]) -> bool {
+    pub(crate) fn matches_checksum(&self, checksum: &[u8; 32]) -> bool {
         self.checksum == *checksum || self.checksum == UNKNOWN_CHECKSUM
     }
 

@@ -69,12 +69,12 @@ impl StoredObject {
     /// Returns the numbers of the blob's chunks that the object holds.
     #[must_use]
     pub fn chunks(&self) -> Range<u32> {
-        chunks_from(self.name.first, &self.blob)
+        chunk_numbers_of_object(self.name.first, &self.blob)
     }
 }
 
 /// Returns the numbers of the chunks in the object whose first chunk is `first`.
-pub(crate) fn chunks_from(first: u32, blob: &BlobRow) -> Range<u32> {
+pub(crate) fn chunk_numbers_of_object(first: u32, blob: &BlobRow) -> Range<u32> {
     first..blob.chunks.min(first.saturating_add(CHUNKS_PER_OBJECT))
 }
 

@@ -45,7 +45,7 @@ impl Training {
         true
     }
 
-    pub(crate) const fn count(&mut self, label: Label, events: i32) {
+    pub(crate) const fn adjust_label_count(&mut self, label: Label, events: i32) {
         let count = if label.is_spam {
             &mut self.spam
         } else {

@@ -16,7 +16,7 @@ pub const MAX_PREFIX_OCTETS: usize = 3 << 10;
 pub const MAX_SUMMARY_OCTETS: usize = 12 << 10;
 
 /// The mailboxes of a new account.
-pub(crate) const FIRST_MAILBOXES: [(&str, Option<SpecialUse>); 6] = [
+pub(crate) const DEFAULT_MAILBOXES: [(&str, Option<SpecialUse>); 6] = [
     ("INBOX", None),
     ("Drafts", Some(SpecialUse::Drafts)),
     ("Sent", Some(SpecialUse::Sent)),
@@ -188,7 +188,7 @@ pub struct VanishedMessage {
 }
 
 impl VanishedMessage {
-    pub(crate) fn of(uid: Uid, row: &MailboxMessage) -> Self {
+    pub(crate) fn from_message(uid: Uid, row: &MailboxMessage) -> Self {
         Self {
             uid,
             message: row.message,

@@ -20,14 +20,14 @@ use super::{
     spool::{Arrival, MAX_VERDICTS},
 };
 
-const SENT_FOR: &str = "sent-for=";
-const REDIRECTED_BY: &str = "redirected-by=";
-const FETCHED_FROM: &str = "fetched-from=";
-pub(crate) const TOO_MANY_NEW: &str = "held: too many new recipients";
-const UNPROVEN_AUTHOR: &str =
+const SENT_FOR_PREFIX: &str = "sent-for=";
+const REDIRECTED_BY_PREFIX: &str = "redirected-by=";
+const FETCHED_FROM_PREFIX: &str = "fetched-from=";
+pub(crate) const TOO_MANY_NEW_RECIPIENTS_TEXT: &str = "held: too many new recipients";
+const UNPROVEN_AUTHOR_REASON: &str =
     "nothing proves its author, but it would pass DMARC for one of our domains if it were forwarded";
-const AWAITS_MODERATOR: &str = "it waits for a moderator";
-const REPLIED: &str = " replied: ";
+const AWAITS_MODERATOR_REASON: &str = "it waits for a moderator";
+const SERVER_REPLY_SEPARATOR: &str = " replied: ";
 
 /// How the server has derived a message from another message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,12 +87,12 @@ impl fmt::Display for Mark<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::MadeFrom(relation, message) => write!(f, "{}={message}", relation.code()),
-            Self::SentFor(address) => write!(f, "{SENT_FOR}{address}"),
-            Self::FetchedFrom(address) => write!(f, "{FETCHED_FROM}{address}"),
+            Self::SentFor(address) => write!(f, "{SENT_FOR_PREFIX}{address}"),
+            Self::FetchedFrom(address) => write!(f, "{FETCHED_FROM_PREFIX}{address}"),
             Self::Imported(id) => write!(f, "imported={id}"),
             Self::ModeratorLink => f.write_str("secret-link=moderation"),
-            Self::TooManyNewRecipients => f.write_str(TOO_MANY_NEW),
-            Self::RedirectedBy(account) => write!(f, "{REDIRECTED_BY}{account}"),
+            Self::TooManyNewRecipients => f.write_str(TOO_MANY_NEW_RECIPIENTS_TEXT),
+            Self::RedirectedBy(account) => write!(f, "{REDIRECTED_BY_PREFIX}{account}"),
             Self::CopyStored => f.write_str("copy=stored"),
             Self::NotForwarded => f.write_str("forwarding=failed"),
         }
@@ -117,7 +117,7 @@ impl Arrival {
     /// another.
     #[must_use]
     pub fn made_from(&self) -> Option<(Relation, MessageId)> {
-        let (code, message) = self.verdicts_without_client().first()?.split_once('=')?;
+        let (code, message) = self.verdicts_if_created_by_server().first()?.split_once('=')?;
         let relation = Relation::ALL
             .into_iter()
             .find(|relation| relation.code() == code)?;
@@ -127,21 +127,26 @@ impl Arrival {
     /// Returns the address from [`Mark::SentFor`], on whose behalf the server has written or redirected the message.
     #[must_use]
     pub fn sent_for(&self) -> Option<EmailAddress> {
-        let address = self.verdicts_without_client().last()?.strip_prefix(SENT_FOR)?;
+        let address = self
+            .verdicts_if_created_by_server()
+            .last()?
+            .strip_prefix(SENT_FOR_PREFIX)?;
         EmailAddress::parse_utf8(address).ok()
     }
 
     /// Returns the account from [`Mark::RedirectedBy`], whose forwarding or script has redirected the message.
     #[must_use]
     pub fn redirected_by(&self) -> Option<AccountId> {
-        let mut verdicts = self.verdicts_without_client().iter();
-        verdicts.find_map(|verdict| verdict.strip_prefix(REDIRECTED_BY)?.parse().ok())
+        let mut verdicts = self.verdicts_if_created_by_server().iter();
+        verdicts.find_map(|verdict| verdict.strip_prefix(REDIRECTED_BY_PREFIX)?.parse().ok())
     }
 
     /// Returns the address from [`Mark::FetchedFrom`], if the message was fetched from a connected account.
     #[must_use]
     pub fn fetched_from(&self) -> Option<&str> {
-        self.verdicts_without_client().first()?.strip_prefix(FETCHED_FROM)
+        self.verdicts_if_created_by_server()
+            .first()?
+            .strip_prefix(FETCHED_FROM_PREFIX)
     }
 
     /// Returns the DMARC result of a message from a client. `None` if the message's sender was not checked.
@@ -165,7 +170,7 @@ impl Arrival {
     /// Returns `verdicts` if the server has created the message itself, and an empty list if the message came from an SMTP
     /// client. For a client's message, `verdicts` holds results of checks, which must not be mistaken for the server's own
     /// annotations.
-    fn verdicts_without_client(&self) -> &[String] {
+    fn verdicts_if_created_by_server(&self) -> &[String] {
         if self.peer.is_some() { &[] } else { &self.verdicts }
     }
 }
@@ -315,9 +320,9 @@ impl HoldMark {
     /// Returns the cause of a hold whose fixed string is in the text of `reason`, if there is one.
     #[must_use]
     pub fn read(reason: &Reason) -> Option<Self> {
-        if reason.text == UNPROVEN_AUTHOR {
+        if reason.text == UNPROVEN_AUTHOR_REASON {
             Some(Self::UnprovenAuthor)
-        } else if reason.kind == ReasonKind::Quarantined && reason.text.starts_with(AWAITS_MODERATOR) {
+        } else if reason.kind == ReasonKind::Quarantined && reason.text.starts_with(AWAITS_MODERATOR_REASON) {
             Some(Self::AwaitsModerator)
         } else {
             None
@@ -328,8 +333,8 @@ impl HoldMark {
 impl fmt::Display for HoldMark {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::UnprovenAuthor => UNPROVEN_AUTHOR,
-            Self::AwaitsModerator => AWAITS_MODERATOR,
+            Self::UnprovenAuthor => UNPROVEN_AUTHOR_REASON,
+            Self::AwaitsModerator => AWAITS_MODERATOR_REASON,
         })
     }
 }
@@ -359,14 +364,14 @@ impl<'m> ReplyMark<'m> {
     /// such reply.
     #[must_use]
     pub fn read(stored: &'m str) -> Option<Self> {
-        let (server, reply) = stored.split_once(REPLIED)?;
+        let (server, reply) = stored.split_once(SERVER_REPLY_SEPARATOR)?;
         Some(Self { server, reply })
     }
 }
 
 impl fmt::Display for ReplyMark<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{REPLIED}{}", self.server, self.reply)
+        write!(f, "{}{SERVER_REPLY_SEPARATOR}{}", self.server, self.reply)
     }
 }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use message::id::{AccountId, MailboxId};
 use serde::{Deserialize, Serialize};
 
-use super::mailbox::{FIRST_MAILBOXES, MailboxName, Rights, Uid};
+use super::mailbox::{DEFAULT_MAILBOXES, MailboxName, Rights, Uid};
 
 /// How many mailbox names an account may subscribe to.
 pub const MAX_SUBSCRIPTIONS: usize = 2000;
@@ -31,7 +31,7 @@ pub struct Subscriptions(pub BTreeSet<MailboxName>);
 impl Default for Subscriptions {
     /// An account without this record is subscribed to the mailboxes of a new account.
     fn default() -> Self {
-        let names = FIRST_MAILBOXES
+        let names = DEFAULT_MAILBOXES
             .iter()
             .flat_map(|(name, _)| MailboxName::new(name));
         Self(names.collect())

@@ -38,7 +38,7 @@ impl OwnSeen {
         }
     }
 
-    pub(crate) fn set(&mut self, document: DocumentId, is_seen: bool) {
+    pub(crate) fn set_seen(&mut self, document: DocumentId, is_seen: bool) {
         let (from, to) = if is_seen {
             (&mut self.unseen, &mut self.seen)
         } else {

@@ -64,13 +64,13 @@ impl KeyHome {
 /// The key ranges of two lists of S3 objects: the objects that are being uploaded, and the objects that wait for deletion.
 #[must_use]
 pub fn object_lists() -> [KeyRange; 2] {
-    [*PENDING_OBJECTS, *UNUSED_OBJECTS].map(|table| table.of_tenant(SYSTEM_TENANT))
+    [*PENDING_OBJECTS, *UNUSED_OBJECTS].map(|table| table.tenant_range(SYSTEM_TENANT))
 }
 
 /// The key of [`BucketUsage`](crate::record::bucket::BucketUsage).
 #[must_use]
 pub fn usage_key() -> Key {
-    bucket::usage()
+    bucket::usage_key()
 }
 
 /// The keys of the server-wide records that commands of all tenants read. These records seldom change.

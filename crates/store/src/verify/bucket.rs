@@ -4,8 +4,9 @@ use super::{Finding, MessageStep, Stop, StoreCheck};
 use crate::{
     blob::{BlobError, Bucket, BucketError, OBJECTS_AT_ONCE},
     key::{
-        KeyRange, PREFIX_OCTETS, after_prefix, blob,
+        KeyRange, PREFIX_OCTETS, blob,
         bucket::{self, BUCKET_USAGE, OBJECTS, UNUSED_OBJECTS},
+        first_key_after_prefix,
     },
     read::undamaged,
     record::bucket::StoredObject,
@@ -20,14 +21,14 @@ impl StoreCheck<'_> {
         self.check_table(&OBJECTS, |check, key, tenant, (id, _), object| {
             check.expect(
                 key,
-                bucket::used(&object.name) == *key,
+                bucket::used_object_key(&object.name) == *key,
                 "the object belongs to another message",
             );
             for chunk in object.chunks() {
                 check.count("chunks", &blob::chunk(tenant, id, chunk), -1);
             }
-            check.count(OBJECT_COUNTS_LABEL, &bucket::usage(), 1);
-            check.count(OBJECT_SIZES_LABEL, &bucket::usage(), object.octets.into());
+            check.count(OBJECT_COUNTS_LABEL, &bucket::usage_key(), 1);
+            check.count(OBJECT_SIZES_LABEL, &bucket::usage_key(), object.octets.into());
             Ok(())
         })?;
         self.check_table(&BUCKET_USAGE, |check, key, _, (), usage| {
@@ -36,7 +37,7 @@ impl StoreCheck<'_> {
             Ok(())
         })?;
         self.check_table(&UNUSED_OBJECTS, |check, key, _, _, name| {
-            let used: Option<StoredObject> = undamaged(check.view, &bucket::used(&name))?;
+            let used: Option<StoredObject> = undamaged(check.view, &bucket::used_object_key(&name))?;
             check.expect(
                 key,
                 used.is_none_or(|used| used.name != name),
@@ -65,7 +66,7 @@ pub fn verify_objects(
 
     let results = source.ok_or(BucketError::NotConfigured)?.download_all(&objects);
     for (object, result) in objects.iter().zip(results) {
-        let key = bucket::used(&object.name);
+        let key = bucket::used_object_key(&object.name);
         step.messages += 1;
         step.octets += object.octets;
         step.next = Some(key.bytes.clone());
@@ -97,7 +98,9 @@ fn next_objects(view: &View, after: Option<&[u8]>) -> Result<Vec<StoredObject>, 
                 return Ok(objects);
             }
         }
-        let Some(next) = after_prefix(prefix) else { break };
+        let Some(next) = first_key_after_prefix(prefix) else {
+            break;
+        };
         rest = rest.starting(next);
     }
     Ok(Vec::new())

@@ -33,7 +33,7 @@ impl StoreCheck<'_> {
             for (owner, id) in own.chain(row.shared) {
                 // Two inconsistencies are normal and are not reported: a deleted collection may still be listed by an account
                 // that it was shared with, and a deleted account may still be listed among a collection's shares.
-                let collection = MailboxKey::new(tenant, owner, id).collection();
+                let collection = MailboxKey::new(tenant, owner, id).collection_key();
                 if owner == account || check.view.has(&collection)? {
                     check.add(LISTS_LABEL, &collection, &account, -1);
                 }
@@ -47,7 +47,7 @@ impl StoreCheck<'_> {
                     check.add(LISTS_LABEL, key, &grantee, 1);
                 }
             }
-            let state = MailboxKey::new(tenant, row.owner, id).collection_state();
+            let state = MailboxKey::new(tenant, row.owner, id).collection_state_key();
             check.add(STATES_LABEL, &state, &row.owner, 1);
             Ok(())
         })?;
@@ -92,17 +92,17 @@ impl StoreCheck<'_> {
         self.expect(key, is_behind, "id or MODSEQ is ahead of the collection's");
         let is_same = item.content.size_and_etag() == (item.size, item.etag);
         self.expect(key, is_same, "the content has another size or ETag");
-        for entry in keys.item_indexes(&item) {
+        for entry in keys.item_index_keys(&item) {
             self.add(INDEXES_LABEL, &entry, &id, 1);
         }
         self.subtract_stored(CHILDREN_LABEL, key, item.children);
         self.count(
             CHILDREN_LABEL,
-            &keys.item(item.parent),
+            &keys.item_key(item.parent),
             (item.parent != TOP).into(),
         );
         let usage = Usage::of_message(item.octets());
-        self.add_usage(USAGES_LABEL, &keys.collection_state(), usage, 1);
+        self.add_usage(USAGES_LABEL, &keys.collection_state_key(), usage, 1);
         Ok(())
     }
 
@@ -118,7 +118,7 @@ impl StoreCheck<'_> {
     /// Reads the counters of the collection that a record belongs to. Returns `None` if the collection was deleted, in which
     /// case any of its records may be gone.
     fn collection_of(&mut self, key: &Key) -> Result<Option<CollectionState>, Stop> {
-        let state_key = COLLECTION_STATES.sibling(key);
+        let state_key = COLLECTION_STATES.related_key(key);
         let state = undamaged(self.view, &state_key)?;
         if let (None, Some((tenant, id))) = (state, COLLECTION_STATES.parse(&state_key.bytes)) {
             let is_deleted = self.view.has(&keys::tombstone(tenant, id))?;

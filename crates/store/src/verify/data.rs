@@ -82,7 +82,7 @@ pub fn verify_messages(
 pub fn verify_blob(view: &View, tenant: TenantId, blob: &BlobRef) -> Result<(), BlobError> {
     let (found, locked) = read_blob(view, tenant, blob.id, Some(blob.chunks))?;
     if (found.octets, found.chunks) == (blob.octets, blob.chunks)
-        && (locked.is_some() || blob.has_checksum(&found.checksum))
+        && (locked.is_some() || blob.matches_checksum(&found.checksum))
     {
         return locked.map_or(Ok(()), |error| Err(error.into()));
     }

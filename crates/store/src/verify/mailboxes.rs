@@ -129,7 +129,7 @@ impl StoreCheck<'_> {
             for (owner, id) in row.0 {
                 let keys = MailboxKey::new(tenant, owner, id);
                 if check.view.has(&keys.state())? {
-                    check.add("indexes of shared mailboxes", &keys.acl(), &grantee, -1);
+                    check.add("indexes of shared mailboxes", &keys.acl_key(), &grantee, -1);
                 }
             }
             if grantee == ANYONE {
@@ -150,14 +150,19 @@ impl StoreCheck<'_> {
             check.require_owner(key, &ACCOUNT_STATES)
         })?;
         self.check_table(&SCRIPTS, |check, _, tenant, (account, name), _| {
-            check.add("lists of scripts", &script::list(tenant, account), &name, -1);
+            check.add(
+                "lists of scripts",
+                &script::script_list_key(tenant, account),
+                &name,
+                -1,
+            );
             Ok(())
         })
     }
 
     /// Reports a record whose account or mailbox has no record in the table `owners`.
     pub(super) fn require_owner(&mut self, key: &Key, owners: &TableId) -> Result<(), Stop> {
-        let exists = self.view.has(&owners.sibling(key))?;
+        let exists = self.view.has(&owners.related_key(key))?;
         self.expect(key, exists, "its account or mailbox does not exist");
         Ok(())
     }
@@ -259,7 +264,7 @@ impl StoreCheck<'_> {
     /// Looks up the mailbox of a record whose key begins with a mailbox id, and reports the record if that mailbox does not
     /// exist.
     fn find_mailbox(&mut self, tenant: TenantId, key: &Key) -> Result<Option<MailboxContext>, Stop> {
-        let state_key = STATES.sibling(key);
+        let state_key = STATES.related_key(key);
         let Some((_, id)) = STATES.parse(&state_key.bytes) else {
             return Ok(None);
         };
@@ -282,7 +287,7 @@ impl StoreCheck<'_> {
             return Ok(None);
         };
 
-        let keywords: Option<Keywords> = undamaged(self.view, &KEYWORDS.sibling(key))?;
+        let keywords: Option<Keywords> = undamaged(self.view, &KEYWORDS.related_key(key))?;
         let counters: Option<AccountState> = undamaged(self.view, &mailbox::account_state(tenant, account))?;
         self.mailbox = Some(MailboxContext {
             key: MailboxKey::new(tenant, account, id),

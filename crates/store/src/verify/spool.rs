@@ -31,7 +31,7 @@ impl StoreCheck<'_> {
             };
             let is_known = number.get() < message.recipients;
             check.expect(key, is_known, "the message has fewer recipients");
-            if let Some(due) = DueKey::of(id, number, message.priority, &row) {
+            if let Some(due) = DueKey::for_recipient(id, number, message.priority, &row) {
                 check.count("entries of the due index", &due.key(tenant), 1);
             }
             Ok(())
@@ -58,7 +58,7 @@ impl StoreCheck<'_> {
         self.tables.insert(*UPLOADS);
         for key in UPLOADS.keys(self.view)? {
             self.count_record()?;
-            for chunk in self.view.keys(CHUNKS.sibling(&key?).into_range()) {
+            for chunk in self.view.keys(CHUNKS.related_key(&key?).into_range()) {
                 self.count("chunks", &chunk?, 1);
             }
         }

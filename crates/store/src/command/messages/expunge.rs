@@ -72,7 +72,7 @@ impl Expunge {
             removed = removed.plus(Usage::of_message(message.size));
             count_flags(&mut mailbox, Some(message.flags.system), None);
             remove_message(key, uid, &message, kept, tx)?;
-            messages.push(VanishedMessage::of(uid, &message));
+            messages.push(VanishedMessage::from_message(uid, &message));
         }
 
         let uids: Vec<Uid> = messages.iter().map(|message| message.uid).collect();

@@ -125,12 +125,12 @@ impl ChangeFlags {
                 continue;
             }
             if let Some(own) = &mut own {
-                own.set(message.document, !flags.system.unseen());
+                own.set_seen(message.document, !flags.system.unseen());
                 flags.system = restore_seen_flag(message.flags.system, flags.system);
             }
 
             if message.flags.system.deleted() {
-                deleted.push(VanishedMessage::of(uid, &message));
+                deleted.push(VanishedMessage::from_message(uid, &message));
             }
             count_flags(&mut mailbox, Some(message.flags.system), Some(flags.system));
             delete_change_index_entry(key, uid, &message, tx);

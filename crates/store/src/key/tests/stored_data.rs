@@ -100,7 +100,7 @@ fn every_table_has_stored_data() {
     let stored: BTreeSet<_> = STORED
         .rows
         .iter()
-        .filter_map(|(key, _)| TableId::of(key))
+        .filter_map(|(key, _)| TableId::of_key(key))
         .collect();
     let known = all_tables().map(|table| **table).chain([*blob::CHUNKS]);
     let missing: Vec<_> = known

@@ -2,7 +2,7 @@
 
 use message::id::TenantId;
 
-use super::{BISECTED_KEY_BYTES, DirectoryRecord, find_end_of_unreadable};
+use super::{BINARY_SEARCH_KEY_BYTES, DirectoryRecord, find_end_of_unreadable};
 use crate::{
     engine::StoreError,
     key::{
@@ -45,7 +45,7 @@ impl DirectoryPage {
         // a scan ends at such a table, and the next scan begins after it.
         while let Some(start) = find_next_scan_start(tenant, &after) {
             after = start;
-            match page.scan(view, tenant, &mut after, limit) {
+            match page.scan_rows_into_page(view, tenant, &mut after, limit) {
                 Ok(ScanEnd::OtherTable) => {}
                 Ok(ScanEnd::PageFull) => {
                     page.next = Some(after);
@@ -68,7 +68,7 @@ impl DirectoryPage {
         // separately.
         if page.unreadable > 0 {
             for table in access_tables() {
-                let keys = view.keys(table.of_tenant(tenant));
+                let keys = view.keys(table.tenant_range(tenant));
                 page.access_keys.extend(keys.map_while(Result::ok));
             }
         }
@@ -76,7 +76,7 @@ impl DirectoryPage {
     }
 
     /// Adds rows to the page until it is full or an unwanted table begins, and moves `after` past each row.
-    fn scan(
+    fn scan_rows_into_page(
         &mut self,
         view: &View,
         tenant: TenantId,
@@ -88,11 +88,11 @@ impl DirectoryPage {
             let (bytes, value) = row?;
             let key = Key::new(Keyspace::Directory, &*bytes);
             after.clone_from(&key.bytes);
-            if !wanted_tables().any(|table| table.has(&key)) {
+            if !tables_in_directory_pages().any(|table| table.has(&key)) {
                 return Ok(ScanEnd::OtherTable);
             }
 
-            if let Err(damaged) = self.add(&key, &value) {
+            if let Err(damaged) = self.add_row(&key, &value) {
                 view.report(&damaged);
                 self.unreadable += usize::from(ADDRESSES.has(&key));
             }
@@ -104,7 +104,7 @@ impl DirectoryPage {
         Ok(ScanEnd::NoMoreRows)
     }
 
-    fn add(&mut self, key: &Key, value: &[u8]) -> Result<(), Damaged> {
+    fn add_row(&mut self, key: &Key, value: &[u8]) -> Result<(), Damaged> {
         if TENANT_NAMES.has(key) {
             let (_, name, claim) = TENANT_NAMES.decode(&key.bytes, value)?;
             self.tenant_names.push((claim.tenant, name));
@@ -137,7 +137,7 @@ fn access_tables() -> impl Iterator<Item = TableId> {
     tables.into_iter().chain(credential_validity_tables())
 }
 
-fn wanted_tables() -> impl Iterator<Item = TableId> {
+fn tables_in_directory_pages() -> impl Iterator<Item = TableId> {
     let tables = [
         *ADDRESSES,
         *ACCOUNTS,
@@ -152,12 +152,12 @@ fn wanted_tables() -> impl Iterator<Item = TableId> {
 /// Returns the position after which the next scan begins: `after` itself if that is in a wanted table, or else a position just
 /// before the next wanted table.
 fn find_next_scan_start(tenant: TenantId, after: &[u8]) -> Option<Vec<u8>> {
-    let mut before = wanted_tables()
-        .filter(|table| table.of_tenant(tenant).end().is_some_and(|end| after < end))
+    let mut before = tables_in_directory_pages()
+        .filter(|table| table.tenant_range(tenant).end().is_some_and(|end| after < end))
         .min()?;
     before.kind -= 1;
 
     let mut place = before.prefix(tenant, Partition::OF_TENANT).to_vec();
-    place.resize(BISECTED_KEY_BYTES, u8::MAX);
+    place.resize(BINARY_SEARCH_KEY_BYTES, u8::MAX);
     Some(place.max(after.to_vec()))
 }

@@ -13,9 +13,8 @@ use super::{partitions_with_messages, recipients};
 use crate::{
     engine::StoreError,
     key::{
-        KeyRange, Partition, after_prefix,
+        KeyRange, Partition, first_key_after_prefix, next_possible_key,
         spool::{DUE, DueKey, MESSAGES},
-        successor,
     },
     record::spool::{Destination, Priority, RecipientNumber, RecipientState},
     view::View,
@@ -65,8 +64,8 @@ pub fn due_rows(
     limit: usize,
 ) -> Result<DuePage, StoreError> {
     let mut page = DuePage::default();
-    for prefix in due_prefixes(view, tenant, destination)? {
-        let later = first_key_after(&prefix, now);
+    for prefix in queue_key_prefixes(view, tenant, destination)? {
+        let later = first_key_due_after(&prefix, now);
         let range = KeyRange::prefix(DUE.space, &*prefix).before(later.clone());
         // Reading one more entry than the limit shows whether more recipients are due.
         let due = DUE.page(view, range, limit.saturating_add(1))?;
@@ -104,8 +103,8 @@ impl DueCursor {
     #[must_use]
     pub fn new(tenant: TenantId, partition: Partition, destination: &Destination, since: Timestamp) -> Self {
         let ranges = Priority::ALL.map(|priority| {
-            let prefix = DueKey::all(tenant, partition, destination, priority);
-            let from = first_key_at(&prefix, since);
+            let prefix = DueKey::priority_prefix(tenant, partition, destination, priority);
+            let from = first_key_due_at(&prefix, since);
             UnreadRange { prefix, from }
         });
         Self(ranges.into())
@@ -116,7 +115,7 @@ impl DueCursor {
     pub fn is_unread(&self) -> bool {
         self.0
             .iter()
-            .any(|rest| rest.from == first_key_at(&rest.prefix, Timestamp::EPOCH))
+            .any(|rest| rest.from == first_key_due_at(&rest.prefix, Timestamp::EPOCH))
     }
 
     /// Adds the unread entries of `other` to this cursor. Where both cover the same range, the earlier position wins.
@@ -138,7 +137,7 @@ impl DueCursor {
     ) -> Result<(Vec<DueRow>, bool), StoreError> {
         let mut rows = Vec::new();
         for rest in &mut self.0 {
-            let later = first_key_after(&rest.prefix, now);
+            let later = first_key_due_after(&rest.prefix, now);
             let range = KeyRange::prefix(DUE.space, &*rest.prefix)
                 .starting(rest.from.clone())
                 .before(later.clone());
@@ -149,7 +148,7 @@ impl DueCursor {
             let page = DUE.page(view, range, limit.saturating_sub(rows.len()))?;
             rows.extend(page.rows.into_iter().map(|(key, _)| DueRow::from(key)));
             if let Some(last) = page.next {
-                rest.from = successor(&last);
+                rest.from = next_possible_key(&last);
                 // Rotate the list so that the next read begins with another partition (round robin). Each node's mail is in its
                 // own partition, and must not hold up the mail of other nodes.
                 self.0.rotate_left(Priority::ALL.len());
@@ -170,8 +169,8 @@ pub fn due_from(
     limit: usize,
 ) -> Result<Vec<DueRow>, StoreError> {
     let mut rows = Vec::new();
-    for prefix in due_prefixes(view, tenant, destination)? {
-        let from = first_key_at(&prefix, time);
+    for prefix in queue_key_prefixes(view, tenant, destination)? {
+        let from = first_key_due_at(&prefix, time);
         let range = KeyRange::prefix(DUE.space, &*prefix).starting(from);
         let page = DUE.page(view, range, limit.saturating_sub(rows.len()))?;
         rows.extend(page.rows.into_iter().map(|(key, _)| DueRow::from(key)));
@@ -189,13 +188,13 @@ pub fn domain_after(
     tenant: TenantId,
     after: Option<&DomainPlace>,
 ) -> Result<Option<DomainPlace>, StoreError> {
-    for partition in due_partitions(view, tenant)? {
+    for partition in partitions_with_scheduled_recipients(view, tenant)? {
         let last = match after {
             Some((last, _)) if partition < *last => continue,
             Some((last, domain)) if partition == *last => Destination::Remote(domain.clone()),
             _ => Destination::Local,
         };
-        let Some(start) = after_prefix(&DueKey::queue(tenant, partition, &last)) else {
+        let Some(start) = first_key_after_prefix(&DueKey::queue_prefix(tenant, partition, &last)) else {
             continue;
         };
         for key in view.keys(DUE.range(tenant, partition).starting(start)) {
@@ -219,8 +218,8 @@ pub fn due_messages(
     limit: usize,
 ) -> Result<Vec<MessageId>, StoreError> {
     let mut found = Vec::new();
-    for prefix in due_prefixes(view, tenant, destination)? {
-        let later = first_key_after(&prefix, now);
+    for prefix in queue_key_prefixes(view, tenant, destination)? {
+        let later = first_key_due_after(&prefix, now);
         for row in DUE.records(view, KeyRange::prefix(DUE.space, &*prefix).before(later)) {
             let message = row?.0.message;
             if found.last() != Some(&message) && is_wanted(message) {
@@ -237,7 +236,7 @@ pub fn due_messages(
 /// Returns the partitions in which a tenant has scheduled recipients. The result is cached in the view, because the search has to
 /// step over deleted records. Repeating it for each of 10,000 domains would take minutes, during which the open view keeps all
 /// new mail in memory.
-fn due_partitions(view: &View, tenant: TenantId) -> Result<Vec<Partition>, StoreError> {
+fn partitions_with_scheduled_recipients(view: &View, tenant: TenantId) -> Result<Vec<Partition>, StoreError> {
     let mut known = view.due_partitions.lock();
     Ok(match known.entry(tenant) {
         Entry::Occupied(found) => found.get().clone(),
@@ -252,21 +251,21 @@ pub fn restrict_due_index(
     tenant: TenantId,
     is_wanted: impl Fn(Partition) -> bool,
 ) -> Result<(), StoreError> {
-    let mut partitions = due_partitions(view, tenant)?;
+    let mut partitions = partitions_with_scheduled_recipients(view, tenant)?;
     partitions.retain(|partition| is_wanted(*partition));
     view.due_partitions.lock().insert(tenant, partitions);
     Ok(())
 }
 
 /// Returns the key prefixes of a queue in the due index, one for each partition and priority.
-fn due_prefixes(
+fn queue_key_prefixes(
     view: &View,
     tenant: TenantId,
     destination: &Destination,
 ) -> Result<Vec<Vec<u8>>, StoreError> {
-    let partitions = due_partitions(view, tenant)?.into_iter();
+    let partitions = partitions_with_scheduled_recipients(view, tenant)?.into_iter();
     let prefixes = partitions.flat_map(|partition| {
-        Priority::ALL.map(|priority| DueKey::all(tenant, partition, destination, priority))
+        Priority::ALL.map(|priority| DueKey::priority_prefix(tenant, partition, destination, priority))
     });
     Ok(prefixes.collect())
 }
@@ -310,12 +309,12 @@ pub fn due_without_index(
     Ok(page)
 }
 
-/// Returns the first key under a prefix from [`due_prefixes`] whose due time is `time` or later.
-fn first_key_at(prefix: &[u8], time: Timestamp) -> Vec<u8> {
+/// Returns the first key under a prefix from [`queue_key_prefixes`] whose due time is `time` or later.
+fn first_key_due_at(prefix: &[u8], time: Timestamp) -> Vec<u8> {
     [prefix, &time.as_millis().to_be_bytes()].concat()
 }
 
 /// Returns the first key under a prefix of the due index that is not yet due at `now`.
-fn first_key_after(prefix: &[u8], now: Timestamp) -> Vec<u8> {
-    first_key_at(prefix, Timestamp::from_millis(now.as_millis().saturating_add(1)))
+fn first_key_due_after(prefix: &[u8], now: Timestamp) -> Vec<u8> {
+    first_key_due_at(prefix, Timestamp::from_millis(now.as_millis().saturating_add(1)))
 }
