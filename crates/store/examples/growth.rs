@@ -1,13 +1,12 @@
-//! What a message costs as the store grows.
+//! A benchmark of the CPU time and disk writes that storing one message takes, as the store grows.
 //!
-//! Writers accept messages of 4 KiB and append them to 20 mailboxes, as the server does. For each step of
-//! 100,000 messages one line is printed. A directory that has messages already is continued, so that a run
-//! can be stopped at any time:
+//! Writers accept messages of 4 KiB and append them to 20 mailboxes, as the server does. One line of results is printed for every
+//! 100,000 messages. If the directory already has messages, the benchmark adds to them, so that a run can be stopped at any time:
 //!
 //! `cargo run --profile dist -p store --example growth -- --dir DIR --messages 5000000`
 //!
-//! CPU time and KiB written are those of the process for one message, with all compactions until then. The
-//! last column has for each keyspace the KiB that were written to its files for one message, and their size.
+//! The CPU time and the KiB written are the process's averages for one message, including all compactions so far. For each
+//! keyspace, the last column shows the KiB that were written to its files for one message, and the total size of those files.
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on ends")]
 
 #[path = "../tests/engine/fixture.rs"]
@@ -41,11 +40,11 @@ use store::{
 use fixture::{NOW, TENANT, accept, add_account, append, blob, id, noise, propose};
 
 const BODY_OCTETS: usize = 4096;
-/// Octets that are kept about each message for listings.
+/// The size in bytes of the cached header fields that are stored with each message, for message lists.
 const SUMMARY_OCTETS: usize = 1100;
 const WRITERS: u64 = 50;
 const MAILBOXES: u64 = 20;
-/// Messages of a line.
+/// How many messages are stored for each line of results, unless `--step` gives another number.
 const STEP: u64 = 100_000;
 
 fn main() {
@@ -73,7 +72,8 @@ fn main() {
         add_account(&store);
         propose(&store, (1..MAILBOXES).map(create_account));
     }
-    // Each message takes two commands, so this number was not used.
+    // Number the new messages from the store's count of commands on. Each earlier message took two commands, so no message has
+    // such a number yet.
     let first = store.statistics().sequence;
     let next = AtomicU64::new(first);
     let (store, next) = (Arc::new(store), Arc::new(next));
@@ -125,7 +125,7 @@ fn create_account(n: u64) -> Proposal {
     )
 }
 
-/// One writer: message after message up to `end`.
+/// The task of one concurrent writer: stores one message after another, until the shared counter `next` reaches `end`.
 async fn write(store: Arc<Store>, next: Arc<AtomicU64>, end: u64) {
     loop {
         let n = next.fetch_add(1, Relaxed);
@@ -137,7 +137,7 @@ async fn write(store: Arc<Store>, next: Arc<AtomicU64>, end: u64) {
         store.propose(accept(n, writer.seal())).await.unwrap();
         let mut append = append(n);
         if let Command::Append(append) = &mut append.command {
-            // No pattern between the order of messages and that of mailboxes.
+            // Choose the mailbox by a hash of the message's number, so that messages arrive in the mailboxes in no regular order.
             let mailbox = n.wrapping_mul(0x9e37_79b9_7f4a_7c15) % MAILBOXES;
             append.account = AccountId::new(id(1, mailbox));
             append.mailbox = MailboxId::new(id(2, 6 * mailbox));
@@ -147,11 +147,12 @@ async fn write(store: Arc<Store>, next: Arc<AtomicU64>, end: u64) {
     }
 }
 
-/// Words, a few of them frequent, so that zstd makes the text half as long, as it does with mail.
+/// Generates `length` bytes of random words. Some words are frequent, so that zstd compresses the text to half its size, like
+/// real mail.
 fn text(n: u64, length: usize) -> Vec<u8> {
     let mut text = Vec::with_capacity(length + 16);
     for &[high, low] in noise(n, length / 2).as_chunks().0 {
-        // The smaller of two numbers is more often a small one.
+        // Taking the smaller of two random numbers favours small numbers, which makes some words more frequent than others.
         let word = u64::from(high.min(low)) << 4 | u64::from(high & 15);
         let letters = word.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
         let letters = letters.iter().take(2 + (word as usize % 7));
@@ -165,12 +166,12 @@ fn text(n: u64, length: usize) -> Vec<u8> {
     text
 }
 
-/// What the process has used so far.
+/// The CPU time that the benchmark process has used, and the bytes that it has written, since its start.
 struct Usage {
     cpu: Duration,
     compaction: Duration,
     written: u64,
-    /// By keyspace.
+    /// For each keyspace, the bytes that were written to its files.
     files: Vec<u64>,
 }
 
@@ -215,10 +216,10 @@ impl Usage {
     }
 }
 
-/// The largest size of each file of the engine that was seen, and whether it has its final size.
+/// For each file of the storage engine, the largest size seen so far, and whether the file has stopped growing.
 type Files = Arc<Mutex<HashMap<PathBuf, (u64, bool)>>>;
 
-/// Looks for new files until the process ends.
+/// Starts a thread that records the sizes of the storage engine's files in `dir`, until the process ends.
 fn watch(dir: PathBuf) -> Files {
     let files = Files::default();
     let seen = Arc::clone(&files);
@@ -243,7 +244,7 @@ fn watch(dir: PathBuf) -> Files {
     files
 }
 
-/// Octets that were written to files of a keyspace, also to those that were deleted again.
+/// The bytes that were written to the files of a keyspace, including files that have since been deleted.
 fn written_to(files: &Files, space: Keyspace) -> u64 {
     let number = 1 + Keyspace::ALL.iter().position(|&other| other == space).unwrap();
     let files = files.lock().unwrap();
@@ -257,13 +258,14 @@ fn written_to(files: &Files, space: Keyspace) -> u64 {
 /// CPU time of a process or thread so far, in user and system mode.
 fn cpu_time(entry: &Path) -> Duration {
     let stat = fs::read_to_string(entry.join("stat")).unwrap();
-    // Fields 14 and 15 of proc(5), in ticks of 10 ms; the first two are cut off.
+    // User and system time are fields 14 and 15 of `/proc/PID/stat`, in ticks of 10 ms; see proc(5). Splitting at the parenthesis
+    // drops the first two fields, the process id and the name.
     let fields = stat.rsplit(')').next().unwrap().split_whitespace();
     let ticks = fields.skip(11).take(2).map(|ticks| ticks.parse::<u64>().unwrap());
     Duration::from_millis(ticks.sum::<u64>() * 10)
 }
 
-/// Resident memory of the process.
+/// The resident memory of the process, in bytes.
 fn memory() -> u64 {
     let pages = fs::read_to_string("/proc/self/statm").unwrap();
     pages.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() * 4096

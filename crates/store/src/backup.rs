@@ -84,7 +84,7 @@ pub struct Manifest {
     pub at: Timestamp,
     /// The number of records in the backup.
     pub records: u64,
-    /// The segment files that hold the backup's records, in the order of their keys.
+    /// The files ("segments") that hold the backup's records, in the order of the records' keys.
     pub parts: Vec<Part>,
 }
 
@@ -104,14 +104,14 @@ impl Record for Manifest {
 }
 
 impl Manifest {
-    /// The name of the backup, made of its date and its sequence number. Use [`BackupOrder`], not the name, to tell which
-    /// backup is newer.
+    /// The name of the backup, made of its date and the sequence number of its newest command. Use [`BackupOrder`], not the name,
+    /// to tell which backup is newer.
     #[must_use]
     pub fn name(&self) -> String {
         BackupName::of(self).to_string()
     }
 
-    /// The total size of the backup's segments, in bytes.
+    /// The total size in bytes of the files that hold the backup's records.
     #[must_use]
     pub fn octets(&self) -> u64 {
         self.parts.iter().map(|part| part.octets).sum()
@@ -123,13 +123,13 @@ impl Manifest {
 pub struct BackupProgress {
     /// The number of records processed so far.
     pub records: u64,
-    /// The bytes of the segments that were written or read so far.
+    /// The total size in bytes of the backup's segment files that were written or read so far.
     pub octets: u64,
-    /// The number of segments that were written or read so far.
+    /// The number of the backup's segment files that were written or read so far.
     pub segments: u64,
-    /// The number of segments that an earlier backup had already written, and that were reused.
+    /// The number of segment files that this backup has reused, because an earlier backup had already written the same records.
     pub known: u64,
-    /// The number of segments that a restore has to read; `None` while a backup is taken.
+    /// The number of segment files that a restore has to read; `None` while a backup is taken.
     pub total: Option<u64>,
 }
 
@@ -166,7 +166,7 @@ pub enum BackupError {
     /// decrypt its messages.
     #[error("the backup is complete, but its mail cannot be decrypted: {0}")]
     Unproven(BlobError),
-    /// The caller's progress callback stopped the work. The next backup reuses the segments written so far.
+    /// The caller's progress callback stopped the work. The next backup reuses the segment files written so far.
     #[error("it was stopped; start it again to continue")]
     Stopped,
 }
@@ -293,15 +293,16 @@ fn segment_path(dir: &Path, name: &str) -> PathBuf {
         .join(name)
 }
 
-/// Makes sure that the next backups in a directory will be of the kind `content`. Blocks.
+/// Makes sure that the next backups in a directory will be of the kind `content`: with or without the message data in the S3
+/// bucket. Blocks the thread.
 ///
 /// # Errors
 /// Fails if the directory has backups of the other kind, or cannot be created.
 pub fn prepare(dir: &Path, content: BackupContent) -> Result<(), BackupError> {
     let found = match (content_of(dir), content) {
         (Ok(found), _) => found,
-        // No preparation is needed for a complete backup: taking the backup creates the directory, or reports what is wrong with
-        // the directory.
+        // The kind of the directory's backups cannot be read. If a backup with all message data is wanted, that is no error here:
+        // taking the backup will create the directory, or report what is wrong with the directory.
         (Err(_), BackupContent::Everything) => content,
         (Err(_), BackupContent::RecordsOnly) => BackupDir::create(dir, content)?.content,
     };
@@ -316,7 +317,7 @@ pub fn prepare(dir: &Path, content: BackupContent) -> Result<(), BackupError> {
     Err(BackupError::unusable(dir, reason))
 }
 
-/// Reads which kind of backups a directory holds.
+/// Reads whether the backups in a directory include the message data that is in the S3 bucket, or only refer to that data.
 pub fn content_of(dir: &Path) -> Result<BackupContent, BackupError> {
     let path = dir.join("format");
     match disk::read_number(&path, FORMAT_TITLE) {
@@ -333,14 +334,15 @@ pub fn content_of(dir: &Path) -> Result<BackupContent, BackupError> {
     }
 }
 
-/// Lists the backups in a directory, the oldest first. Also returns the paths of damaged manifests and of a damaged file
-/// `order`.
+/// Lists the backups in a directory, the oldest first. Also returns the paths of damaged files: manifests, and the file `order`,
+/// which records the order in which the backups were made.
 pub fn list(dir: &Path) -> Result<(Vec<Manifest>, Vec<PathBuf>), BackupError> {
     list_at(dir, END_OF_TIME)
 }
 
-/// Lists the backups in a directory like [`list`], the oldest first. `now` is the current time: a backup by an earlier version
-/// that is dated after `now` was made with a wrong clock, and is not sorted by its date alone.
+/// Lists the backups in a directory like [`list`], the oldest first. `now` is the current time, and matters for backups by older
+/// versions of the server, which did not record their order. Such a backup that is dated after `now` was made with a wrong clock,
+/// and is not sorted by its date alone.
 pub fn list_at(dir: &Path, now: Timestamp) -> Result<(Vec<Manifest>, Vec<PathBuf>), BackupError> {
     content_of(dir)?;
     let mut paths = entries(&dir.join("manifests"))?;
@@ -394,8 +396,8 @@ pub fn prune(dir: &Path, keep: usize) -> Result<(usize, u64), BackupError> {
     Ok((count, delete(&target, old, kept)?))
 }
 
-/// Lists the backups in a directory, the oldest first. Fails if a manifest or the file `order` is damaged, because no backup may
-/// be deleted then.
+/// Lists the backups in a directory, the oldest first, before old backups are deleted. Fails if a manifest or the file with the
+/// order of the backups is damaged, because it is then unknown which files are still needed.
 fn list_undamaged(dir: &Path) -> Result<Vec<Manifest>, BackupError> {
     require_intact_order(dir)?;
     let (intact, damaged) = list(dir)?;
@@ -418,7 +420,8 @@ fn require_intact_order(dir: &Path) -> Result<(), BackupError> {
     }
 }
 
-/// Deletes the `old` backups, and all segments that no backup in `kept` needs. Returns the bytes of the deleted segments.
+/// Deletes the `old` backups, and all segment files that no backup in `kept` needs. Returns the total size in bytes of the
+/// deleted segment files.
 fn delete(target: &BackupDir, old: &[Manifest], kept: &[Manifest]) -> Result<u64, BackupError> {
     let dir = &target.dir;
     for manifest in old {
@@ -426,7 +429,8 @@ fn delete(target: &BackupDir, old: &[Manifest], kept: &[Manifest]) -> Result<u64
         fs::remove_file(&path).map_err(BackupError::io(&path))?;
     }
 
-    // Make the deletion of the manifests durable first, so that a power cut leaves no manifest without its segments.
+    // Make the deletion of the manifests durable before deleting segment files. Otherwise a power cut could leave a backup whose
+    // manifest lists files that are gone.
     let manifests = dir.join("manifests");
     disk::sync_dir(&manifests).map_err(BackupError::io(&manifests))?;
     configuration::prune(dir, kept)?;

@@ -54,7 +54,8 @@ pub struct SealedBlob {
 /// Why a blob cannot be written or read.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum BlobError {
-    /// Too many chunks and commands are waiting for the committer, or the store cannot write at the moment.
+    /// Too many writes are already waiting for the store's writer thread (the committer), or the store cannot write at the
+    /// moment.
     #[error("the store is overloaded, its disk is full, or its cluster or database is unavailable")]
     Overloaded,
     /// The disk is nearly full.

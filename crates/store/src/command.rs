@@ -97,7 +97,8 @@ pub use crate::record::spool::{Addressee, Spooled};
 /// A command with its id and time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Proposal {
-    /// Proposing a command again under the same id returns the first outcome, as long as that outcome is still stored.
+    /// The id of the command. Proposing a command again under the same id returns the first outcome, as long as that outcome is
+    /// still stored.
     pub id: CommandId,
     /// When the command was proposed. Commands use this time, because the store reads no clock.
     pub at: Timestamp,
@@ -128,7 +129,8 @@ impl Proposal {
         let outcome = self.command.apply(&mut tx)?;
         tx.check_size()?;
 
-        // Events are published after the size check, because webhooks must not make a command too large.
+        // Add the events for webhooks and event streams only after the size check, so that their writes cannot get a command
+        // rejected as too large.
         if self.has_events {
             events::publish_mailbox_changes(&mut tx)?;
             events::publish_collection_changes(&mut tx)?;
@@ -270,7 +272,7 @@ impl Batch {
 }
 
 impl Command {
-    /// Encodes the spool records of every message that this command accepts.
+    /// Encodes in advance the mail queue's records for every message that this command adds to the queue.
     pub(crate) fn encode(&mut self, at: Timestamp) {
         match self {
             Self::Accept(accept) => accept.encode(at),
@@ -321,7 +323,7 @@ impl Command {
         )
     }
 
-    /// The message that the command accepts into the spool, if there is one.
+    /// Returns the part of this command that accepts a message into the mail queue (spool), if there is such a part.
     #[must_use]
     pub fn accepted(&self) -> Option<&Accept> {
         match self {

@@ -54,7 +54,8 @@ pub(crate) struct Committer {
     /// Whether the storage engine was ready for the last batch within the time limit. If not, commands are refused until the
     /// engine is ready again.
     pub(crate) has_room: bool,
-    /// Deletions of chunks that could not be written yet. They are added to the next batch.
+    /// Deletions of the chunks of abandoned uploads that could not be written yet, for example on a full disk. They are added to
+    /// the next batch.
     pub(crate) deferred: Writes,
 }
 
@@ -148,8 +149,8 @@ impl Committer {
         written
     }
 
-    /// Answers tasks without writing anything. Commands are refused, queries still get their answer, and deletions of chunks
-    /// are kept for a later batch.
+    /// Answers the queued requests while the store cannot write. Commands are refused, queries still get their answer, and
+    /// deletions of chunks are kept for a later batch.
     fn refuse(&mut self, tasks: Vec<Queued>) {
         let mut batch = Batch::new(&self.core, self.sequence);
         batch.writes = std::mem::take(&mut self.deferred);
@@ -165,8 +166,8 @@ impl Committer {
         self.deferred = batch.writes;
     }
 
-    /// Waits until the engine can take a batch, and updates `has_room`. After one timeout, later calls only check without
-    /// waiting.
+    /// Waits until the storage engine can take another batch of writes, and records the result in `has_room`. After one wait has
+    /// timed out, later calls only check the engine without waiting.
     fn wait_for_room(&mut self) -> Result<(), StoreError> {
         let limit = if self.has_room {
             MAX_WAIT_FOR_ENGINE
@@ -236,8 +237,9 @@ impl<'c> Batch<'c> {
                 Ok(None)
             }
             Task::Discard { upload, chunks } => {
-                // An unfinished upload has a marker record. If the marker is gone, the blob was accepted or already discarded, so
-                // its chunks are left alone. If the marker is unreadable, the cleanup is left to the next start.
+                // Delete an upload's chunks only if the record that marks the upload as unfinished still exists. If that record
+                // is gone, the data belongs to an accepted message or was already deleted. If the record is unreadable, the
+                // cleanup is left to the next start.
                 if let Ok(Some(_)) = self.read(upload) {
                     let keys = chunks.iter().chain([upload]);
                     self.extend(keys.map(|key| (key.clone(), None)));

@@ -29,7 +29,7 @@ pub struct Group {
 }
 
 impl Group {
-    /// Makes a group of `writes`. With `sync`, writing the group also makes it durable.
+    /// Makes a group of `writes` that the engine commits atomically. If `sync` is true, the engine also syncs the group to disk.
     #[must_use]
     pub const fn new(writes: Vec<Write>, sync: bool) -> Self {
         Self { writes, sync }

@@ -37,8 +37,8 @@ pub struct Committed {
 }
 
 impl Feed {
-    /// Converts a group of committed commands from the broadcast channel into an item of the feed. An empty group means that this
-    /// node has missed changes or cannot decode them.
+    /// Converts a group of committed commands from the broadcast channel into an item of the change feed. An empty group signals
+    /// that this node has missed changes or cannot decode them, so subscribers must reload their state.
     fn of(group: Arc<Vec<Committed>>) -> Self {
         if group.is_empty() {
             return Self::Lagged(1);

@@ -181,9 +181,9 @@ impl Layout {
                 found,
                 known: FORMAT,
             }),
-            // The file `format` is missing. It is written last when a store is created, whereas the file `mark` (the newest
-            // durable sequence number) gets content only after the first command. So a non-empty `mark` means that the store is
-            // damaged, and an empty one that its creation was not finished.
+            // The file `format` is missing, so the store is either damaged or was never completely created. The file `mark` tells
+            // which: it holds the newest durable sequence number, and gets content only after the first command. A non-empty
+            // `mark` means damage, and an empty one an unfinished creation.
             Err(error) if error.kind() == ErrorKind::NotFound => match fs::metadata(&self.mark) {
                 Ok(mark) if mark.len() > 0 => Err(OpenError::damaged(&path, "the file is missing")),
                 _ => Ok(None),

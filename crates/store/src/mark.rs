@@ -20,13 +20,14 @@ use crate::disk;
 /// The target of this module's log lines, which administrators may have in their log filters.
 const LOG_TARGET: &str = "store::sequence";
 
-/// The size in bytes of a slot in the file `mark`: magic (8), sequence number (8) and checksum (4).
+/// The size in bytes of each of the two copies ("slots") of the sequence number in the file `mark`: magic (8), sequence number
+/// (8) and checksum (4).
 const SLOT_OCTETS: usize = 20;
-/// The file has two slots, which are written in turn. They lie in different disk blocks, so that a torn write leaves one slot
-/// intact.
+/// The offsets of the two copies of the sequence number in the file, which are overwritten alternately. They lie in different
+/// disk blocks, so that an interrupted write leaves one copy intact.
 const SLOT_OFFSETS: [u64; 2] = [0, 4096];
 const MAGIC: [u8; 8] = *b"angmark1";
-/// The file is synced at a write if its last sync is longer ago than this.
+/// A write of the sequence number also syncs the file to disk if the last sync is longer ago than this.
 const SYNC_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The open file `mark`, which holds the sequence number of the newest durable command.
@@ -43,7 +44,8 @@ impl Mark {
     pub(crate) fn open(path: &Path) -> io::Result<(Self, u64)> {
         match Self::open_intact(path) {
             Err(error) if error.kind() != io::ErrorKind::PermissionDenied => {
-                // On ext4, a block cannot be read after its write has failed. The other slot may be intact.
+                // The file has two copies of the sequence number, so read them separately. On ext4, a block cannot be read after
+                // its write has failed, but the copy in the other block may be intact.
                 let file = File::open(path).ok();
                 let readable = SLOT_OFFSETS.map(|offset| read_slot(file.as_ref()?, offset).ok()?);
                 let promised = readable.into_iter().flatten().max().unwrap_or(0);
@@ -133,7 +135,7 @@ fn encode(sequence: u64) -> [u8; SLOT_OCTETS] {
     slot
 }
 
-/// Reads the sequence number in the slot at `offset`; `None` if the slot is empty or torn.
+/// Reads the copy of the sequence number at `offset` in the file; `None` if that copy is empty or only partly written.
 fn read_slot(file: &File, offset: u64) -> io::Result<Option<u64>> {
     let mut slot = [0; SLOT_OCTETS];
     match file.read_exact_at(&mut slot, offset) {

@@ -129,8 +129,8 @@ enum Source {
 /// revoked since the backup.
 #[non_exhaustive]
 pub struct NewerRecords {
-    /// A view with the tenants, accounts, profiles, credentials, devices, legal holds and collections, and the files that were
-    /// asked for.
+    /// An in-memory snapshot of those records of the replaced store that decide access: tenants, accounts, profiles, credentials,
+    /// devices, legal holds and collections (such as calendars), plus the users' files that the caller has asked for.
     pub view: View,
     /// Describes each part of the store that could not be read, although accounts and credentials could.
     pub gaps: Vec<String>,
@@ -186,8 +186,9 @@ impl NewerStore {
             Source::Database(snapshot) => snapshot,
         };
 
-        // The root key never changes, so the backup's root key works even after a change of the master key. If the store was
-        // encrypted only after the backup, its own root key has to be unwrapped.
+        // Choose the encryption keys for reading the store that the restore replaces. A store's root key never changes, so the
+        // backup's root key works even after a change of the master key. But if encryption was turned on only after the backup,
+        // the replaced store's own root key has to be decrypted.
         let keyring = &restored.core().keyring;
         let keyring = if keyring.is_unlocked() {
             Arc::clone(keyring)
@@ -256,8 +257,8 @@ fn read_directory(
         }
         gaps.push(first);
     }
-    // The journals were checked for damage above. So only an unfinished write at their end can be skipped, and that was never
-    // acknowledged.
+    // Reports of unreadable parts are ignored here, because the journals were checked for damage above. Only an unfinished write
+    // at their end can be skipped, and such a write was never acknowledged.
     files::read_journals(&layout.store, &mut keep, &|_| {})?;
 
     let newest = sequence::decode(engine.get(&sequence::key())?)?;
@@ -291,8 +292,9 @@ fn require_descent_from_backup(newer: &View, restored: &View, backup: u64) -> Re
     let audit_log = AUDIT.tenant_range(SYSTEM_TENANT);
     let is_continued = match restored.first_key(audit_log.clone())? {
         Some(last_entry) if newer.has(&last_entry)? => true,
-        // The newer store lacks the backup's last audit entry. That is harmless only if the entry has expired, in which case no
-        // older entry is left either. Older entries have greater keys.
+        // The store that the restore replaces lacks the backup's last audit log entry. That is harmless only if the entry has
+        // expired, in which case no older entry is left either. The log is sorted newest first, so older entries have greater
+        // keys.
         Some(last_entry) => {
             let older = newer.first_key(audit_log.starting(last_entry.bytes))?;
             identity.is_some() && older.is_none()

@@ -149,8 +149,8 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened<FjallEngine>,
     }
 
     if is_encrypted(&|key| engine.get(key)).unwrap_or(false) {
-        // Salvaged stores, and stores copied from other nodes, may be encrypted without the format number saying so. The error
-        // is ignored, because a full disk must not keep the store from opening.
+        // The store is encrypted, so make sure that its format number says so. A store that was salvaged or copied from another
+        // node may still have the plain number. The error is ignored, because a full disk must not keep the store from opening.
         drop(mark_encrypted(dir));
     }
 

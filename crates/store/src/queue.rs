@@ -25,7 +25,8 @@ pub enum Task {
     Recall(Key),
     /// Looks up the stored outcome of the command with this id.
     Outcome(CommandId),
-    /// Writes chunks of a blob that no record refers to yet, without a sync.
+    /// Writes chunks of a message that is still being received, so that no record refers to them yet. The write is not synced to
+    /// disk.
     Write(Vec<(Key, Bytes)>),
     /// Deletes the chunks of an upload, if the upload's marker record still exists.
     Discard {
@@ -57,8 +58,8 @@ impl Task {
         matches!(self, Self::Discard { .. })
     }
 
-    /// Whether the task should be skipped because its caller has stopped waiting. Deletions of chunks and barriers are never
-    /// skipped.
+    /// Whether the task should be skipped because its caller has stopped waiting. Two kinds of task are never skipped: deletions
+    /// of chunks, and barriers, which only wait for the tasks before them.
     #[must_use]
     pub fn is_withdrawn(&self, reply: &oneshot::Sender<Reply>) -> bool {
         reply.is_closed() && !matches!(self, Self::Discard { .. } | Self::Barrier)

@@ -38,8 +38,8 @@ use crate::{
 const TASK_GROUP_TARGET_BYTES: usize = 4 << 20;
 /// The most tasks that the leader takes from one request. The sender sends the remaining tasks again.
 const MAX_FORWARDED_TASKS: usize = 4096;
-/// The most deletions of chunks that are kept while there is no leader. Further deletions are left to the cleanup at the next
-/// start.
+/// The most requests to delete the chunks of abandoned uploads that a node keeps while the cluster has no leader. Further uploads
+/// are left to the cleanup at the next start.
 const MAX_DEFERRED_CHUNK_DELETIONS: usize = 4096;
 /// The delay between two attempts to write on a full disk.
 const FULL_DISK_PAUSE: Duration = Duration::from_millis(200);
@@ -49,7 +49,8 @@ const FULL_DISK_PAUSE: Duration = Duration::from_millis(200);
 const SEALED_CHANGES: u8 = 0;
 const CHANGES_CONTEXT: &[u8] = b"changes";
 
-/// The key under which the replicated log stores its position, together with each unsynced write.
+/// The key of the record that says how far this node has applied the replicated log. The record is written together with each
+/// applied group of writes.
 #[must_use]
 pub fn applied_key() -> Key {
     Key {
@@ -62,7 +63,8 @@ pub fn applied_key() -> Key {
 #[derive(Clone, Debug)]
 pub struct Replica(pub(crate) Arc<Core>);
 
-/// The tasks of one node, in the order in which they were queued.
+/// The requests to the store (tasks) of one cluster node, in the order in which they were queued. The list is sent to the leader,
+/// which executes them.
 #[derive(Debug)]
 pub struct TaskList(Vec<Arc<Task>>);
 
@@ -75,7 +77,8 @@ pub struct TaskAnswers {
     replies: Bytes,
 }
 
-/// Tasks whose callers wait on this node.
+/// The requests to the store (tasks) that callers on this node have made, and that still wait for the answer of the cluster's
+/// leader.
 #[derive(Debug, Default)]
 pub struct PendingTasks(VecDeque<(Arc<Task>, oneshot::Sender<Reply>)>);
 
@@ -220,7 +223,8 @@ impl TaskAnswers {
         }
     }
 
-    /// Replaces all answers by [`ProposeError::Overloaded`], for a group whose writes will not be made.
+    /// Replaces all answers by [`ProposeError::Overloaded`]. This is for tasks that the leader has executed in memory, but whose
+    /// writes will not be committed.
     pub fn refuse(&mut self) {
         *self = Self::new(&vec![Err(ProposeError::Overloaded); self.count]);
     }
@@ -233,7 +237,8 @@ impl PendingTasks {
         self.0.is_empty()
     }
 
-    /// Forgets the tasks whose callers have stopped waiting, and lists the others.
+    /// Drops the pending tasks whose callers have stopped waiting, and returns the remaining tasks as a list for the cluster's
+    /// leader.
     pub fn list(&mut self) -> TaskList {
         self.0.retain(|(task, reply)| !task.is_withdrawn(reply));
         TaskList(self.0.iter().map(|(task, _)| Arc::clone(task)).collect())
@@ -294,7 +299,8 @@ impl Evaluation<'_> {
         TaskAnswers::new(&replies)
     }
 
-    /// Ends the evaluation and returns the group. Its writes are sorted, so that the same tasks always give the same bytes.
+    /// Ends the leader's in-memory execution of tasks, and returns their writes and change notifications for the replicated log.
+    /// The writes are sorted, so that the same tasks always give the same bytes.
     #[must_use]
     pub fn finish(mut self) -> EvaluatedGroup {
         let mut writes = self.0.take_writes();

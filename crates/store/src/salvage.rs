@@ -70,8 +70,8 @@ pub fn salvage(from: &Path, to: &Path, report: &dyn Fn(SalvageEvent)) -> Result<
         }
     };
 
-    // A lost legal hold cannot be noticed from other records, because none refers to it. So assume that holds may be lost unless
-    // all damage is known to lie in other keyspaces.
+    // Find out whether legal holds may have been lost. No other record refers to a legal hold, so its loss would go unnoticed.
+    // Therefore assume a loss unless all damage is known to lie in keyspaces that contain no holds.
     let may_lack_holds = Cell::new(!has_intact_journals(&layout.store));
     let unreadable = |what: String| {
         if !is_loss_outside_directory_keyspace(&layout.store, &what) {

@@ -103,7 +103,8 @@ pub(crate) fn seal_records(sealer: &Sealer, writes: &mut [Write]) {
             continue;
         };
 
-        // Allocate no spare capacity: the memtable keeps this allocation, but counts only its length.
+        // Allocate exactly the needed size. The storage engine keeps this buffer in its memtable but counts only the used length,
+        // so spare capacity would be memory that no limit covers.
         let mut stored = Vec::with_capacity(1 + sealer.id.len() + value.len() + Sealer::ADDED_BYTES + 4);
         stored.push(SEALED_RECORD);
         stored.extend_from_slice(&sealer.id);

@@ -39,7 +39,8 @@ pub use crate::{
     queue::{Queued, Reply, Task},
 };
 
-/// The interface through which the committers of shards drive a store. Holding it does not keep the store from being closed.
+/// The interface to a store for the writers (committers) of its database shards, which take commands from the store, commit them,
+/// and publish their changes. Holding this link does not keep the store from being closed.
 #[derive(Clone, Debug)]
 pub struct ShardLink(pub(crate) Arc<Core>);
 
@@ -52,12 +53,14 @@ pub struct TaskEffect {
     pub writes: Vec<Write>,
     /// The changes to publish on the change feed after the commit.
     pub changes: Vec<Change>,
-    /// Whether the task counts as a command, and so raises the shard's sequence number.
+    /// Whether the executed request counts as a command, unlike a query or a write of message chunks. Each command raises the
+    /// shard's sequence number.
     pub is_command: bool,
 }
 
 impl Task {
-    /// The tenant that most of the task's records belong to; `None` if the task does not show one.
+    /// The tenant that most of the task's records belong to, which decides the database shard that executes the task; `None` if
+    /// the task itself names no tenant.
     #[must_use]
     pub fn tenant(&self) -> Option<TenantId> {
         match self {
@@ -123,8 +126,8 @@ impl ShardLink {
         Ok(replica::encode_changes(changes, sealer))
     }
 
-    /// Tells this node about a commit in a shard. `announced` has the commit's writes that [every node must
-    /// know](is_announced), and `changes` has its encoded changes.
+    /// Tells this node about a commit in a database shard. `announced` has those writes of the commit that [every node must
+    /// know](is_announced), such as new encryption keys. `changes` has the encoded notifications for the change feed.
     pub fn publish(&self, announced: &[Write], changes: &[Bytes]) -> Result<(), StoreError> {
         if announced.is_empty() && changes.is_empty() {
             return Ok(());

@@ -48,8 +48,8 @@ pub(crate) struct Core {
     pub(crate) has_remote_subscribers: AtomicBool,
     /// Whether the last write was refused for lack of space.
     pub(crate) is_full: AtomicBool,
-    /// Held during a compaction, or an erasure of old plain-text data (scrub), that the server has asked for, so that only one
-    /// runs at a time.
+    /// A lock that lets only one of the large rewrites that the server requests run at a time: a compaction, or an erasure of old
+    /// plain-text data (scrub).
     pub(crate) compacting: Mutex<()>,
     /// Why the store has failed, if it has.
     pub(crate) failure: watch::Sender<Option<String>>,

@@ -224,8 +224,8 @@ fn allocate(file: &File, octets: u64) -> io::Result<()> {
 
 /// Disk space that is reserved for a message while it is received. The unused rest is released when this value is dropped.
 ///
-/// A new message must leave the whole reserve free. Once a message has begun, half of the reserve is enough, because others may
-/// have filled the disk in the meantime.
+/// A new message is accepted only if the configured minimum of free space remains. Once a message has begun to arrive, half of
+/// that minimum is enough, because other writers may have filled the disk in the meantime.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     /// The monitor of the free space on the store's disk; `None` for a store without a data directory.

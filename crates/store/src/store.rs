@@ -75,8 +75,8 @@ impl Store {
         async move { reply.await?.ok_or(ProposeError::Unknown) }
     }
 
-    /// Warms the cache with the records that a command will read, so that the committer does not wait for the disk. Blocks, and
-    /// costs as much CPU time as applying the command.
+    /// Warms the cache with the records that a command will read, so that the store's single writer thread does not wait for the
+    /// disk. Blocks, and costs as much CPU time as applying the command.
     ///
     /// Call this before commands that read a record for each of many messages. Before `Append`, call it only if the account got
     /// no mail lately, because the account's counters are in memory otherwise.
@@ -165,14 +165,15 @@ impl Store {
         Replica(Arc::clone(&self.inner.core))
     }
 
-    /// The interface through which the committers of shards drive this store.
+    /// Returns the interface through which the writers (committers) of database shards take commands from this store and publish
+    /// their changes.
     #[must_use]
     pub fn shard_link(&self) -> ShardLink {
         ShardLink(Arc::clone(&self.inner.core))
     }
 
-    /// Registers a thread that does the committer's work in a store without its own committer. The thread must end when the
-    /// queue is closed, because [`Self::close`] waits for it.
+    /// Registers the thread that applies commands for a store that has not started such a thread (the committer) itself. The
+    /// thread must end when the store's queue of commands is closed, because [`Self::close`] waits for the thread.
     pub fn set_committer(&self, thread: JoinHandle<()>) {
         self.inner.committer.lock().get_or_insert(thread);
     }

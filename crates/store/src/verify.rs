@@ -1,9 +1,9 @@
 //! Checks the consistency of a store without changing it.
 //!
-//! Each record is read once and decoded. Counters and indexes are compared with the records that they are derived from by means
-//! of checksums: each record adds the hash of the key that must exist, or whose counter it increases, and the record at that
-//! key subtracts the hash again, as often as its stored counter says. Every sum must be 0 in the end. This needs almost no
-//! memory, but tells only which kind of counter or index is wrong.
+//! Each record is read once and decoded. Counters and indexes are verified with checksums. A record that should be counted or
+//! indexed adds the hash of the counter's or index entry's key to a checksum. The index entry subtracts that hash once, and the
+//! counter as often as its stored value says. In a consistent store, every checksum ends at 0. This needs almost no memory, but
+//! tells only which kind of counter or index is wrong.
 
 mod bucket;
 mod collections;
@@ -254,8 +254,9 @@ impl StoreCheck<'_> {
         *sum = sum.wrapping_add(hash.wrapping_mul(times as u128));
     }
 
-    /// Adds the hash of `key`, multiplied by `times`, to the checksum named `what`, which must end at 0. Pass 1 for a record that
-    /// refers to `key` or is counted there, and -1 for the record that is stored at `key`.
+    /// Adds the hash of `key`, multiplied by `times`, to the consistency checksum named `what`, which must end at 0. Pass 1 for a
+    /// record that refers to `key` or is counted there, and -1 for the record that is stored at `key`, so that the two cancel
+    /// out.
     fn count(&mut self, what: &'static str, key: &Key, times: i128) {
         self.add(what, key, &(), times);
     }

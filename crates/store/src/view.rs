@@ -33,8 +33,8 @@ pub struct View {
     pub(crate) prefetch_method: PrefetchMethod,
     /// The S3 bucket, for prefetching messages that were moved there.
     pub(crate) bucket: Option<Arc<dyn Bucket>>,
-    /// For each tenant whose mail queue was read in this view, the cached list of the partitions in which the tenant has
-    /// scheduled recipients.
+    /// A cache for reading the mail queue, whose index by due time is split into partitions. For each tenant whose queue was read
+    /// in this snapshot, it lists the partitions that have recipients scheduled for delivery.
     pub(crate) due_partitions: Mutex<BTreeMap<TenantId, Vec<Partition>>>,
 }
 
@@ -151,8 +151,8 @@ impl View {
 
     /// The part of a range that this view's tenant may read; `None` if that part is empty.
     fn visible_part(&self, mut range: KeyRange) -> Option<KeyRange> {
-        // The keys of the system tenant sort before all others, so a range that ends among them contains no other tenant's
-        // keys.
+        // Server-wide records belong to the system tenant, whose keys sort before all others. So a range that ends among those
+        // keys contains no other tenant's keys.
         let is_of_system = range.end().and_then(tenant_of) == Some(SYSTEM_TENANT);
         if let Some(tenant) = self.tenant.filter(|_| !is_of_system) {
             range = range.within(&tenant.get().to_be_bytes());

@@ -36,7 +36,7 @@ pub enum Change {
     Address(TenantId, EmailAddress),
     /// A role, token, session or second factor was saved or deleted.
     Access(Key),
-    /// A message was accepted into the spool. All its recipients are scheduled for delivery.
+    /// A message was accepted into the mail queue (spool). All its recipients are scheduled for delivery.
     Accepted(Arc<Spooled>),
     /// A recipient was scheduled for its next delivery attempt.
     Deferred {
@@ -53,7 +53,7 @@ pub enum Change {
         domain: DomainName,
         until: Timestamp,
     },
-    /// A recipient was put on hold, and waits for an administrator.
+    /// A recipient of a queued message was put on hold. No delivery is attempted until an administrator releases the recipient.
     Held {
         tenant: TenantId,
         message: MessageId,
@@ -80,8 +80,8 @@ pub enum Change {
     Ban(Network, Option<Ban>),
     /// The training data or the settings of a spam filter model changed.
     Training(ModelKey, Box<Training>),
-    /// A mailbox, collection or blob of this tenant was deleted and left a tombstone. The background cleanup (sweeper) has to
-    /// remove its remaining records.
+    /// A mailbox, a collection (such as a calendar) or a message's data of this tenant was deleted, and left a deletion marker
+    /// (tombstone). The background cleanup has to remove the remaining records of the deleted object.
     Tombstone(TenantId),
     /// A collection (a calendar, address book or file folder) or its items changed, or the collection was deleted.
     Collection(MailboxKey),

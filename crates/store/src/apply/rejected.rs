@@ -31,10 +31,10 @@ pub enum Rejected {
     /// There is no such mailbox, or it belongs to another account.
     #[error("no such mailbox")]
     NoSuchMailbox,
-    /// The message is not in the spool, or not in the mailbox.
+    /// The message is not in the mail queue (spool), or not in the mailbox.
     #[error("no such message")]
     NoSuchMessage,
-    /// The recipient is not waiting in the spool.
+    /// The queued message has no such recipient that still waits for delivery.
     #[error("no such recipient")]
     NoSuchRecipient,
     /// The domain has no such DKIM key.
@@ -81,7 +81,8 @@ pub enum Rejected {
         /// The maximum that the tenant's plan allows.
         limit: u64,
     },
-    /// The tenant has this status, such as "suspended", which forbids sending mail and adding anything.
+    /// The tenant is not active, so it may neither send mail nor add accounts, domains or aliases. The text names its status,
+    /// such as "suspended".
     #[error("the tenant is {0}: nothing can be sent or added; ask the operator of this server")]
     TenantInactive(#[serde(deserialize_with = "intern")] Literal),
     /// The tenant has submitted as many messages as it may in a day.
@@ -110,7 +111,7 @@ pub enum Rejected {
     /// The engine cannot read a required record.
     #[error("{0}")]
     Unreadable(String),
-    /// Records contradict each other, or a limit of the store does not hold: a bug.
+    /// Records contradict each other, or an internal limit of the store is exceeded. Either indicates a bug.
     #[error("broken: {0}")]
     Broken(String),
     /// There is no such collection (calendar, address book or file folder), or it belongs to another account.

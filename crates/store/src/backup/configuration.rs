@@ -20,7 +20,8 @@ const CHECKSUM_FILE: &str = "checksum";
 pub struct BackupConfiguration {
     /// The text of the configuration file.
     pub file: String,
-    /// The text of the file in which `setting set` saves its values; empty if there are none.
+    /// The text of the file in which the command `angarium setting set` saves changed settings; empty if no setting was changed
+    /// that way.
     pub saved_settings: String,
 }
 

@@ -88,13 +88,15 @@ fn install_inside(
     let scratch = data.dir.join(SCRATCH_FOLDER);
     let staged = Layout::of(&scratch.join(STAGED_STORE_FOLDER));
 
-    // Check before locking, so that no lock file is left in a foreign directory. Check again under the lock, which excludes a server.
+    // Check that the directory has no store, twice: before locking, so that no lock file is left in a directory with other
+    // content, and again under the lock, when no server can be creating a store there.
     require_no_store(data, &staged)?;
     let _lock = data.lock()?;
     require_no_store(data, &staged)?;
     remove_interrupted_restore(data)?;
 
-    // Only the owner can change the mode. A volume of another owner keeps the mode that its administrator has chosen.
+    // Restrict the data directory to its owner. This fails if the directory, such as a mounted volume, belongs to another user.
+    // The failure is ignored, and the directory keeps the permissions that its administrator has chosen.
     drop(fs::set_permissions(&data.dir, Permissions::from_mode(0o700)));
     disk::create_dir_all(&scratch, 0o700).map_err(BackupError::io(&scratch))?;
     let installed =

@@ -74,8 +74,8 @@ pub(super) fn save(
     write(&path, &saved).map(|()| path)
 }
 
-/// Proves that saved keys work: reads them back, unwraps them with the master key, and decrypts one blob of each tenant. Only
-/// then may older keys be deleted.
+/// Tests the encryption keys that a backup has saved: reads them back, decrypts them with the master key, and uses them to
+/// decrypt one message of each tenant. The keys of older backups may be deleted only after this test.
 pub(super) fn prove(
     view: &View,
     bucket: Option<&dyn Bucket>,
@@ -89,7 +89,8 @@ pub(super) fn prove(
     Ok(saved)
 }
 
-/// Decrypts the first chunk of each sample blob, using only the master key and the keys in `records`.
+/// Decrypts the first chunk of one sample message of each tenant, using only the master key and the saved encryption keys in
+/// `records`.
 fn decrypt_samples(
     view: &View,
     bucket: Option<&dyn Bucket>,
@@ -102,7 +103,8 @@ fn decrypt_samples(
     for (&tenant, &id) in samples {
         let stored = locate(view, (tenant, id, 0)).and_then(|found| found.read(bucket, 0, |_| true));
         let opened = stored.and_then(|stored| keyring.open(records, (tenant, id, 0), &stored));
-        // A damaged or missing chunk says nothing about the keys, and is left for `check store` to report.
+        // Only an error of decryption or of the S3 bucket fails the test of the saved encryption keys. A damaged or missing chunk
+        // says nothing about the keys, and is left for `angarium check store` to report.
         if let Err(error @ (BlobError::Encryption(_) | BlobError::Bucket(_))) = opened {
             return Err(error);
         }
@@ -125,8 +127,8 @@ pub(super) fn delete_old(dir: &Path, saved: &SavedKeys, time: BackupTime) -> Res
             path: old, mut keys, ..
         } = file;
 
-        // Keep the old key of a tenant that has another key now. That tenant was not erased: its key was lost or damaged, and
-        // this may be the last copy.
+        // An expired file of encryption keys keeps a tenant's old key if the tenant has a different key now. That tenant was not
+        // erased: its old key was lost or damaged in the store, and this file may have the last copy.
         let is_replaced = |key: &Key, old: &Bytes| saved.records.get(key).is_some_and(|new| new != old);
         let before = keys.records.len();
         keys.records
@@ -140,11 +142,11 @@ pub(super) fn delete_old(dir: &Path, saved: &SavedKeys, time: BackupTime) -> Res
     Ok(())
 }
 
-/// Counts the key files, from the first on, that have expired. `dates` has their dates in the order in which the files were
-/// saved.
+/// Returns how many of the oldest files of saved encryption keys have expired. `dates` has the files' dates, in the order in
+/// which the files were saved.
 ///
-/// The dates may come from a wrong clock, but the order is reliable. So a recent file protects later files that are dated too
-/// early, and a file that is dated in the future expires as soon as a later file does.
+/// The dates may come from a wrong clock, but the order is reliable. So counting stops at the first recent file, even if later
+/// files have old dates. A file that is dated in the future expires as soon as a later file does.
 fn count_expired_key_files(dates: &[Timestamp], time: BackupTime) -> usize {
     let mut count = 0;
     for (index, &date) in dates.iter().enumerate() {
@@ -157,8 +159,9 @@ fn count_expired_key_files(dates: &[Timestamp], time: BackupTime) -> usize {
     count
 }
 
-/// Reads the key records that a restored store needs. The tenants' keys come from the file saved with the backup, or else from
-/// the next later file. The root key comes from the newest file, so it is wrapped by the newest master key and recovery key.
+/// Reads the saved encryption keys that a restored store needs. The tenants' keys come from the file saved with the backup, or
+/// else from the next later file. The root key, which encrypts the tenants' keys, comes from the newest file, so that the newest
+/// master key and recovery key can decrypt it.
 pub(super) fn restore(
     dir: &Path,
     backup: &Manifest,
@@ -174,8 +177,8 @@ pub(super) fn restore(
     let mut records = BTreeMap::new();
     let mut is_complete = false;
     for KeyFile { keys, .. } in files {
-        // An expired key file has no root key any more. Such a file keeps only the old encryption keys of tenants whose key was
-        // replaced.
+        // Skip expired files of encryption keys, which have no root key any more. Such a file keeps only the old keys of tenants
+        // whose key was replaced.
         let has_root = keys.records.keys().any(is_root_key_record);
         for (key, value) in keys.records {
             if is_root_key_record(&key) || !(is_complete || records.contains_key(&key)) {
@@ -199,7 +202,8 @@ fn is_root_key_record(key: &Key) -> bool {
         .any(|name| *key == WRAPPED_KEYS.named(SYSTEM_TENANT, name))
 }
 
-/// Reads all intact key files that belong to the store with this encryption marker.
+/// Reads all intact files of saved encryption keys that belong to one store. The store is identified by `mark`, its record of
+/// when encryption was turned on.
 fn read_all(dir: &Path, mark: Option<&Bytes>) -> Result<Vec<KeyFile>, BackupError> {
     let folder = dir.join("keys");
     if !folder.exists() {
@@ -211,8 +215,8 @@ fn read_all(dir: &Path, mark: Option<&Bytes>) -> Result<Vec<KeyFile>, BackupErro
         let Some(keys) = read(&path)?.filter(|keys| keys.mark.as_ref() == mark) else {
             continue;
         };
-        // A key file is named after its backup. If somebody has renamed the file, the date inside the file decides where it
-        // belongs in the order of backups.
+        // A file of saved encryption keys is named after its backup. If somebody has renamed the file, the date inside the file
+        // decides where the file belongs in the order of backups.
         let named = path
             .file_name()
             .and_then(|name| BackupName::in_file_name(name.to_str()?));

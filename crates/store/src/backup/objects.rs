@@ -25,7 +25,8 @@ pub(super) fn is_bucket_state_record(key: &Key) -> bool {
     PENDING_OBJECTS.has(key) || UNUSED_OBJECTS.has(key) || BUCKET_USAGE.has(key)
 }
 
-/// Downloads the content of each object among `records` that has no value yet, and sets it as the record's value.
+/// Downloads message data from the S3 bucket for a backup. Each entry of `records` that refers to an S3 object and has no value
+/// yet gets the object's content as its value.
 pub(super) fn download(
     view: &View,
     source: Option<&dyn Bucket>,
@@ -57,7 +58,8 @@ pub struct RestoreBucket<'b> {
     pub new_id: &'b dyn Fn() -> Id,
 }
 
-/// Uploads the objects of a backup under new names. Without a bucket, the objects become local chunks again.
+/// During a restore, uploads the backup's S3 objects to the bucket under new names. If the restored store has no bucket, the
+/// message data in the objects is written to the store itself.
 pub(super) struct ObjectRestorer<'b> {
     target: Option<RestoreBucket<'b>>,
     waiting: Vec<LoadedObject>,
@@ -106,7 +108,7 @@ impl<'b> ObjectRestorer<'b> {
         Ok(vec![written])
     }
 
-    /// Uploads the objects that `convert` has collected.
+    /// Uploads the S3 objects that `convert` has collected from the backup to the restored store's bucket.
     pub(super) fn upload(&mut self) -> Result<(), BucketError> {
         match self.target.filter(|_| !self.waiting.is_empty()) {
             Some(target) => target.bucket.upload_all(&std::mem::take(&mut self.waiting)),

@@ -29,7 +29,8 @@ const ORDER_FILE: &str = "order";
 /// directory may still have them.
 const REMEMBERED_NAMES: usize = 1000;
 
-/// Used as the current time where no clock is available, so that no backup counts as dated in the future.
+/// The latest possible timestamp. It is used as the current time where no clock is available, so that no backup counts as dated
+/// in the future.
 pub(super) const END_OF_TIME: Timestamp = Timestamp::from_millis(u64::MAX);
 
 /// The name of a backup: its date and its sequence number. Names compare by date first.
@@ -140,7 +141,7 @@ impl BackupOrder {
         self.arrange(names).into_iter().zip(0..).collect()
     }
 
-    /// Records durably that `backup` is the newest. The caller holds the lock of the directory.
+    /// Durably adds `backup` to the file `order` as the newest backup. The caller must hold the lock of the backup directory.
     pub(super) fn record_newest(&self, backup: &Manifest) -> Result<(), BackupError> {
         let newest = BackupName::of(backup);
         let present = traces::names_with_files(&self.dir)?;
@@ -173,12 +174,12 @@ impl BackupOrder {
         arranged
     }
 
-    /// Finds the first backup listed in the file `order` that was made after the backup `name`, which that file does not list
-    /// ("unrecorded").
+    /// Finds the place of a backup `name` that is missing from the file `order`: returns the first backup in that file that was
+    /// made after `name`.
     ///
-    /// An unrecorded backup was not in the directory when the file `order` was written. Either an earlier version has made that
-    /// backup since, or it is an old backup that has survived in a copy. A backup counts as old if a recorded backup has a
-    /// later date, and either that backup's sequence number is at least as high or the two are of different stores.
+    /// Such an unlisted backup was not in the directory when the file was written. Either an older version of the server has made
+    /// the backup since, or it is an old backup that has survived in a copy. It counts as older than a listed backup if the
+    /// listed backup has a later date, and either has at least the same sequence number or comes from a different store.
     fn recorded_successor(&self, name: BackupName) -> Option<BackupName> {
         let last = self.recorded.last()?;
         if name.at >= last.at && name.sequence >= last.sequence {

@@ -1,5 +1,5 @@
-//! Restores a backup into a remote engine. Until the last write, a marker record says that the store is unfinished, and no
-//! server opens it.
+//! Restores a backup into a database on another server, such as PostgreSQL. Until the last write, a marker record says that the
+//! store is unfinished, and no server opens the store.
 
 use std::{mem, ops::ControlFlow, path::Path};
 

@@ -1,5 +1,6 @@
-//! The file format of segments: records compressed with zstd, followed by the BLAKE3 hash of the compressed bytes. A record
-//! consists of its keyspace (1 byte), the lengths of key and value (4 bytes each, big-endian), the key and the value.
+//! The format of a backup's data files ("segments"): records compressed with zstd, followed by the BLAKE3 hash of the compressed
+//! bytes. A record consists of its keyspace (1 byte), the lengths of key and value (4 bytes each, big-endian), the key and the
+//! value.
 
 use std::{
     fs::File,
@@ -19,7 +20,7 @@ use crate::{
 
 const CHECKSUM_OCTETS: u64 = 32;
 const BUFFER_OCTETS: usize = 256 << 10;
-/// The size in bytes of the largest key or value that is read from a segment.
+/// The size in bytes of the largest key or value that is read from a segment file of a backup.
 const MAX_KEY_OR_VALUE_BYTES: usize = 16 << 20;
 
 /// Wraps a reader or writer, and hashes and counts the bytes that pass through.
@@ -61,7 +62,7 @@ impl<T: Read> Read for HashingStream<T> {
     }
 }
 
-/// A segment that is being written.
+/// Writes records into a new segment file, one of the compressed data files of a backup.
 pub(super) struct SegmentWriter {
     encoder: zstd::Encoder<'static, HashingStream<BufWriter<NewFile>>>,
 }

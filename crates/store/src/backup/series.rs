@@ -17,9 +17,10 @@ use crate::{key::directory::decoy_key, record, store::Store, view::View};
 pub struct Pruned {
     /// The number of deleted backups.
     pub deleted: usize,
-    /// The bytes of the deleted segments.
+    /// The total size in bytes of the backup files (segments) that were deleted.
     pub freed: u64,
-    /// The number of backups that were left alone, because they are of another store, or too damaged to tell.
+    /// The number of backups that were not deleted because they come from another store, or are so damaged that their store
+    /// cannot be identified.
     pub foreign: usize,
 }
 

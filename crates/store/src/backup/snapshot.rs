@@ -37,12 +37,15 @@ use crate::{
     view::View,
 };
 
-/// The target size of a segment, in bytes. A segment ends with the record that makes it reach this size.
+/// The target size in bytes of a segment, the unit in which a store is copied to another cluster member. A segment ends with the
+/// record that makes it reach this size.
 const SEGMENT_OCTETS: usize = 1 << 20;
-/// The size limit in bytes for a received segment, both compressed and uncompressed.
+/// The size limit in bytes for one part (segment) of a store's copy that is received from another cluster member. It applies both
+/// before and after decompression.
 pub const MAX_SEGMENT_OCTETS: usize = 20 << 20;
 
-/// The data that a copied store needs besides its segments: its format, its sequence number and its position in the log.
+/// The data that a cluster member needs, besides the records, to build a copy of another member's store: the store's format, its
+/// sequence number and its position in the replicated log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SnapshotHeader {
     format: u32,
@@ -51,7 +54,8 @@ pub struct SnapshotHeader {
 }
 
 impl SnapshotHeader {
-    /// Makes the header for a view. `meta` has the records with the view's position in the replicated log.
+    /// Makes the header that describes the snapshot `view` to the cluster member that receives a copy. `meta` has the records
+    /// with the snapshot's position in the replicated log.
     pub fn new(view: &View, meta: Vec<Write>) -> Result<Self, StoreError> {
         let sequence = sequence::decode(view.get(&sequence::key())?)?;
         Ok(Self {
@@ -64,7 +68,8 @@ impl SnapshotHeader {
     }
 }
 
-/// Identifies a segment by the hash of its content, and gives the range of keys that it covers.
+/// Identifies a segment (a run of records that is copied between cluster members) by the hash of its content, and gives the range
+/// of keys that the segment covers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SegmentName {
     /// The first key of the segment. All its other keys are in the same keyspace.
@@ -85,7 +90,7 @@ pub struct SnapshotSegment {
 }
 
 impl SnapshotSegment {
-    /// Reads the first segment of a range of keys; `None` if the range is empty.
+    /// Reads the first records in a range of keys, until they fill one segment of the store's copy; `None` if the range is empty.
     fn read(view: &View, range: KeyRange) -> Result<Option<Self>, StoreError> {
         let space = range.space;
 
@@ -146,8 +151,8 @@ fn is_intact(key: &Key, value: &[u8]) -> bool {
     UPLOADS.has(key) || record::has_checksum(value)
 }
 
-/// An iterator over the segments of a view, without the keyspace `Meta`. Each step blocks. After an error, it goes on with the
-/// next keyspace.
+/// An iterator that splits a snapshot of the store into segments (runs of records) for copying to another cluster member. The
+/// keyspace `Meta` is left out. Each step blocks the thread. After an error, the iterator goes on with the next keyspace.
 pub struct SnapshotSegments {
     view: View,
     /// The ranges of keys that are not read yet, the next range last.
@@ -267,7 +272,7 @@ fn open_old(dir: &Path) -> Option<FjallEngine> {
     engine
 }
 
-/// Writes a new store from segments. All its methods block.
+/// Builds a new store from the segments (runs of records) that another cluster member sends. All its methods block the thread.
 pub struct SnapshotBuilder {
     old: Option<FjallEngine>,
     new: NewStore,
@@ -290,7 +295,8 @@ impl SnapshotBuilder {
         }
     }
 
-    /// Verifies and adds a compressed segment.
+    /// Decompresses a segment of records that was received from another cluster member, checks it against the hash in `name`, and
+    /// writes its records to the new store.
     pub fn add(&mut self, name: &SegmentName, compressed: &[u8]) -> Result<(), BackupError> {
         match zstd::bulk::decompress(compressed, MAX_SEGMENT_OCTETS) {
             Ok(octets) if blake3::hash(&octets) == name.hash => self.write(&octets),

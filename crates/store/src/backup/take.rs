@@ -72,9 +72,9 @@ impl From<Timestamp> for BackupTime {
     }
 }
 
-/// A segment of ordinary records has this many records on average.
+/// The average number of records in one segment file of a backup, for records other than message data.
 const AVERAGE_RECORDS_PER_SEGMENT: u32 = 4096;
-/// A segment of message data has this many chunks on average.
+/// The average number of chunks in a backup's segment file that holds message data.
 const AVERAGE_CHUNKS_PER_SEGMENT: u32 = 256;
 /// The average number of S3 objects in one segment file of a backup. The number is small because, when one object is deleted, the
 /// next backup downloads all other objects of that segment again.
@@ -170,7 +170,8 @@ fn take_with_configuration(
         newest_blobs: is_encrypted.then(BTreeMap::new),
     };
 
-    // Write the segments. The keyspace `Meta` is left out, because the manifest holds the sequence number.
+    // Write the records of each keyspace into segment files. The keyspace `Meta` is left out: its sequence number is saved in the
+    // backup's manifest instead.
     for space in Keyspace::with_tables() {
         backup.add_keyspace(space)?;
     }
@@ -214,9 +215,10 @@ struct Backup<'b, W> {
     /// The records collected for the next segment file. Message chunks and S3 objects have no value here: their data is read only
     /// if no earlier backup has written the same segment.
     segment: Vec<(Key, Option<Bytes>)>,
-    /// The bytes of the values in `segment`.
+    /// The total size in bytes of the values that were collected for the next segment file.
     octets: usize,
-    /// For an encrypted store, the newest non-empty blob of each tenant. These blobs are used to test the saved keys.
+    /// For an encrypted store, the newest non-empty blob (message data) of each tenant. These blobs are decrypted to test the
+    /// encryption keys that are saved with the backup.
     newest_blobs: Option<BTreeMap<TenantId, BlobId>>,
 }
 
@@ -253,7 +255,8 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
             return Ok(());
         }
         self.progress.records += 1;
-        // S3 objects get segments of their own, so that changes of other records cause no downloads.
+        // Never mix S3 objects and other records in one segment file. Otherwise a change of another record would make the next
+        // backup download the objects again.
         if self
             .segment
             .last()
@@ -275,7 +278,8 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
             newest.insert(tenant, id);
         }
 
-        // Ending segments by a hash of the key keeps their borders the same from one backup to the next.
+        // A hash of the record's key decides whether the segment file ends here. So the borders between segments stay the same
+        // from one backup to the next, and unchanged segments can be reused.
         let is_border = crc32fast::hash(&key.bytes).is_multiple_of(average_length);
         self.octets += value.as_ref().map_or(0, Bytes::len);
         self.segment.push((key, value));
@@ -317,8 +321,8 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         self.report_progress()
     }
 
-    /// Adds the state of encryption to a segment's hash. So a backup reuses no chunks that another key has encrypted, and no
-    /// plain-text chunks once all data is encrypted.
+    /// Adds the tenant's encryption key, and the marker that all data is encrypted, to the hash that names a segment file. So a
+    /// backup reuses no old segment whose chunks were encrypted with another key, or were still in plain text.
     fn hash_encryption(
         &self,
         records: &[(Key, Option<Bytes>)],

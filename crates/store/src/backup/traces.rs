@@ -48,7 +48,8 @@ impl MissingBackup {
             return Ok(Some(Self::Newer(name.to_string())));
         }
 
-        // With a damaged manifest, unused segments prove nothing: they may belong to that older, damaged backup.
+        // If an older backup's manifest is damaged, segment files that no intact manifest lists are no sign of a missing backup:
+        // they may belong to the damaged backup.
         if !damaged.is_empty() {
             return Ok(None);
         }

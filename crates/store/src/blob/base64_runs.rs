@@ -164,8 +164,8 @@ fn is_base64(text: &[u8]) -> bool {
         .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/'))
 }
 
-/// Decodes the lines at the beginning of `raw` and adds them to `run`, up to the first line that does not fit the run. Returns
-/// how many bytes were examined.
+/// Decodes the consecutive base64 lines at the beginning of `raw` into `decoded`, and counts them in `run`. Stops at the first
+/// line that is not base64, or differs from `run` in length or line ending. Returns how many bytes were examined.
 fn decode_lines(raw: &[u8], run: &mut Run, decoded: &mut Vec<u8>) -> usize {
     let mut block = Vec::with_capacity(BLOCK_BYTES);
     let mut examined = 0;

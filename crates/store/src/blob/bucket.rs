@@ -65,12 +65,14 @@ pub trait Bucket: Any + Send + Sync {
     /// Uploads objects, and checks that they can be downloaded.
     fn upload_all(&self, objects: &[LoadedObject]) -> Result<(), BucketError>;
 
-    /// Called before a restore uploads its first object. At that moment, any objects in the bucket belong to other stores.
+    /// Called before the restore of a backup uploads its first object to the bucket. At that moment, any objects in the bucket
+    /// belong to other stores.
     fn begin_restore(&self) -> Result<(), BucketError> {
         Ok(())
     }
 
-    /// Whether large blobs should be held in memory for [`Self::upload_directly`], instead of being written to the store.
+    /// Whether the data of large messages should go straight to the bucket. If so, the data is held in memory for
+    /// [`Self::upload_directly`], instead of being written to the store.
     fn takes_direct_uploads(&self) -> bool {
         false
     }

@@ -33,8 +33,8 @@ pub(crate) type ChunkAddress = (TenantId, BlobId, u32);
 #[derive(Debug)]
 pub(crate) struct BlobCipher {
     pub(super) key: AesKey,
-    /// The base of the chunks' nonces. It is random for each writer, because a retry may write other bytes under the same blob
-    /// id.
+    /// The base value from which each chunk's AES-GCM nonce is derived. It is random for each attempt to write the blob, because
+    /// a retry may write other bytes under the same blob id.
     pub(super) nonce: [u8; 12],
 }
 
@@ -44,7 +44,7 @@ pub(crate) enum Packing {
     None,
     /// Compressed with zstd at the given level.
     Zstd(i32),
-    /// Runs of base64 are decoded first, and the result is compressed with zstd at the given level.
+    /// Base64 lines, as in attachments, are decoded first, and the result is compressed with zstd at the given level.
     Base64AndZstd(i32),
 }
 
@@ -111,7 +111,8 @@ fn assemble(method: u8, length: usize, body: &[&[u8]], cipher: Option<(&BlobCiph
         0
     };
     let body_bytes: usize = body.iter().map(|part| part.len()).sum();
-    // Allocate no spare capacity: the memtable keeps this allocation, but counts only its length.
+    // Allocate exactly the needed size. The storage engine keeps this buffer in its memtable but counts only the used length, so
+    // spare capacity would be memory that no limit covers.
     let mut stored = Vec::with_capacity(HEAD_OCTETS + body_bytes + added);
     stored.extend_from_slice(&[VERSION, method | flag]);
     let length = u32::try_from(length).expect_or(u32::MAX, "a chunk has at most 256 KiB");
@@ -193,7 +194,8 @@ impl Keyring {
 
         if method & ENCRYPTED_BIT != 0 {
             let key = self.tenant_key(records, tenant)?.of_blob(id);
-            // The checksum is right, so a failure to decrypt means a wrong key, not damage.
+            // The chunk's checksum is correct, so a failure to decrypt means that the encryption key is wrong, not that the chunk
+            // is damaged.
             let plain = key.decrypt(&authenticated_data(stored, address), &body);
             body = plain.ok_or(EncryptionError::NoTenantKey(tenant))?.into();
         }

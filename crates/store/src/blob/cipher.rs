@@ -27,7 +27,8 @@ pub enum EncryptionError {
     /// The key that was given to `encryption recover` does not decrypt the root key.
     #[error("this is neither the recovery key nor the previous master key of this store")]
     WrongRecoveryKey,
-    /// The tenant was erased before a backup was restored, or the record of its key is lost.
+    /// The tenant's encryption key is missing: the tenant was erased before this store was restored from a backup, or the key's
+    /// record is lost.
     #[error("the key that encrypted this data of tenant {0} was erased or lost")]
     NoTenantKey(TenantId),
     /// The operating system cannot provide random numbers.

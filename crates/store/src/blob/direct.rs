@@ -89,8 +89,9 @@ impl Store {
         chunks.push(sealed.last_chunk.clone());
         let objects = pack(tenant, sealed, &chunks, new_id)?;
 
-        // The batch begins by writing the blob's upload marker, without which no command accepts the blob. As the first command,
-        // this write also routes the batch to the tenant's shard, where the pending uploads are recorded.
+        // The batch first writes the record that marks the blob as being uploaded, because the command that adds the blob is
+        // rejected without that record. Being the first command, this write also sends the batch to the tenant's database shard,
+        // where the pending S3 uploads are recorded.
         let mut commands = vec![Command::Save(Save::upload_mark(tenant, sealed.blob.id))];
         if chunk::is_unencrypted(&sealed.last_chunk) {
             if is_encrypted(&|key| self.core().key_record(key)).map_err(BlobError::from)? {

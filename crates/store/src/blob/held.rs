@@ -15,7 +15,8 @@ const MAX_HELD_BYTES: usize = 64 << 20;
 /// such chunks, and of their S3 objects.
 const MIN_COUNTED_BYTES: usize = 16 << 10;
 
-/// The chunks that wait in memory for a direct upload. The last chunk of a blob is in its [`SealedBlob`](super::SealedBlob).
+/// The chunks of message data that wait in memory to be uploaded straight to the S3 bucket. The last chunk of each blob is not
+/// here, but in its [`SealedBlob`](super::SealedBlob).
 pub(crate) struct HeldChunks {
     blobs: Mutex<HashMap<(TenantId, BlobId), Vec<HeldChunk>>>,
     free_bytes: Arc<Semaphore>,
@@ -52,7 +53,8 @@ impl HeldChunks {
         true
     }
 
-    /// The stored form of a held chunk; `None` if that chunk is not held in memory.
+    /// Returns a chunk that waits in memory for its upload to the S3 bucket, in its encoded form; `None` if that chunk is not in
+    /// memory.
     pub(crate) fn get(&self, tenant: TenantId, id: BlobId, number: u32) -> Option<Bytes> {
         let blobs = self.blobs.lock();
         Some(blobs.get(&(tenant, id))?.get(number as usize)?.stored.clone())

@@ -40,7 +40,7 @@ pub(crate) struct Keyring {
     pub(crate) master: OnceLock<MasterKeySource>,
     root: OnceLock<AesKey>,
     sealer: OnceLock<Sealer>,
-    /// The data directory, which contains the [`key_file`].
+    /// The data directory, which contains the [`key_file`] with an encrypted copy of the root key.
     pub(crate) dir: Option<PathBuf>,
     /// A cache of the [`key_records`], because writers of blobs must not wait for the disk. `None` if the records could not be
     /// read.
@@ -60,8 +60,8 @@ pub(crate) fn is_key_record(key: &Key) -> bool {
     WRAPPED_KEYS.has(key) || ENCRYPTION_MARKS.has(key)
 }
 
-/// Whether new chunks must be encrypted. Any one of three records is enough, so that losing a record does not turn encryption
-/// off.
+/// Whether new chunks of messages must be encrypted. Any one of three encryption records is enough to answer yes, so that the
+/// loss of one record does not turn encryption off.
 pub(crate) fn is_encrypted(records: KeyRecords<'_>) -> Result<bool, StoreError> {
     Ok(records(&mark())?.is_some()
         || records(&sealed_marker_key())?.is_some()
@@ -69,10 +69,11 @@ pub(crate) fn is_encrypted(records: KeyRecords<'_>) -> Result<bool, StoreError> 
 }
 
 impl Keyring {
-    /// Loads the keyring of an engine. All further writes to the engine must go through [`Self::write`], to keep the cache
-    /// current.
+    /// Loads the encryption keys from a storage engine into a new keyring. All further writes to the engine must go through
+    /// [`Self::write`], to keep the keyring's cache of keys current.
     pub(crate) fn of(engine: &dyn Engine, dir: Option<PathBuf>) -> Result<Self, StoreError> {
-        // Shards that are down are skipped. Their keys are loaded before such a shard is used.
+        // Skip the database shards that are down. The encryption keys of their tenants are loaded later, before such a shard is
+        // used.
         let view = View::from(engine.snapshot()).skip_unavailable();
         let copy = key_records(&view).ok().map(RwLock::new);
         view.check_available()?;
@@ -83,7 +84,8 @@ impl Keyring {
         })
     }
 
-    /// Writes a group to the engine, and updates the cache with the key records in the group.
+    /// Writes a group of records to the storage engine. If the group changes encryption keys, also updates the keyring's cache of
+    /// those keys.
     pub(crate) fn write(&self, engine: &dyn Engine, group: Group) -> Result<(), StoreError> {
         let keys = group.writes.iter().filter(|(key, _)| is_key_record(key));
         let keys = Vec::from_iter(keys.cloned());

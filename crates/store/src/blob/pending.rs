@@ -1,4 +1,5 @@
-//! Pending blobs: complete blobs that a command owns until the command is applied.
+//! Pending blobs: message data that is completely written, but that no record refers to yet. The command that will add the
+//! reference owns such a blob, so the data is deleted if the command is never applied.
 
 use std::{fmt::Debug, sync::Arc};
 
@@ -7,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::SealedBlob;
 
-/// Deletes the chunks of a blob that no command has accepted. This is a trait so that commands, which own such blobs, do not
-/// depend on the committer's queue, which holds commands.
+/// Deletes the chunks of a blob (message data) that no command has stored a reference to. This is a trait to avoid an import
+/// cycle: commands own such blobs, and the queue that performs the deletion holds commands.
 pub(super) trait DiscardChunks: Debug + Send + Sync {
     fn discard_chunks(&self, tenant: TenantId, id: BlobId, chunks: u32);
 }

@@ -80,7 +80,8 @@ impl Core {
     pub(crate) fn chunk(&self, tenant: TenantId, id: BlobId, chunk: u32) -> Result<Bytes, BlobError> {
         let location = match self.engine.get(&blob::chunk(tenant, id, chunk))? {
             Some(stored) => ChunkLocation::Local(stored),
-            // The chunk may have been moved to the bucket. A snapshot has either the chunk or its object, even during the move.
+            // The chunk is not in the local store, so it may have been moved to the S3 bucket. Look again in a snapshot, which
+            // has either the chunk or the record of its S3 object, even during the move.
             None => locate(&self.engine.snapshot().into(), (tenant, id, chunk))?,
         };
         self.read_chunk((tenant, id, chunk), location)
@@ -104,7 +105,8 @@ impl Core {
     }
 }
 
-/// A chunk that was looked up in a view. [`Store::read_chunk`](crate::store::Store::read_chunk) reads it without that view.
+/// A chunk of message data whose location was looked up in a snapshot of the store.
+/// [`Store::read_chunk`](crate::store::Store::read_chunk) reads the chunk later, without needing that snapshot.
 #[derive(Clone, Debug)]
 pub struct LocatedChunk {
     pub(crate) address: ChunkAddress,

@@ -29,16 +29,17 @@ pub struct Bulk {
     pub action: BulkAction,
 }
 
-/// The action of one command of a bulk job. A job's steps are numbered from 0.
+/// The action of one command of a bulk job, which copies, moves or deletes many messages in several steps. A job's steps are
+/// numbered from 0.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum BulkAction {
-    /// Stores the steps of the job without running them.
+    /// Stores the steps of a large move or deletion without running them, so that an interrupted job can be completed later.
     Plan(Vec<BulkStep>),
     /// Runs the job's step with this number, and then deletes the step. The command is rejected as `Stale` if the step is not
     /// stored.
     Run(u32),
-    /// Copies messages, and stores under this number a step that would undo the copy. The command is rejected as `Stale` if the
-    /// undoing of the job has already begun, which it does by running step 0.
+    /// Copies messages as a part of a large copy, and stores under this step number how to undo that part. The command is
+    /// rejected as `Stale` if the whole copy is already being undone, which shows in step 0 being gone.
     Copy(u32, CopyMessages),
     /// Deletes the steps with these numbers without running them.
     Forget(Range<u32>),
@@ -81,8 +82,8 @@ impl Bulk {
     }
 
     fn copy(&self, number: u32, copy: &CopyMessages, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
-        // If step 0 is gone, the job is being undone and must copy no more: the cluster's leader may have considered the copying
-        // node dead, and run that step.
+        // Each part of a large copy stores a step that undoes it. If step 0 is gone, the undoing has begun, and no more messages
+        // may be copied. This happens when the cluster's leader considers the copying node dead.
         if number > 0 && !tx.exists(&step_key(self.job, 0))? {
             return Err(Rejected::Stale("the copy is being undone"));
         }

@@ -58,7 +58,7 @@ pub enum ReapStep {
         /// The UIDs of the messages to remove.
         uids: Vec<Uid>,
     },
-    /// At most [`MAX_SWEEP`] records of expunged messages of a deleted mailbox.
+    /// Removes at most [`MAX_SWEEP`] of the records in which a deleted mailbox remembered the UIDs of its expunged messages.
     Vanished {
         /// The account that had the mailbox.
         account: AccountId,
@@ -117,8 +117,8 @@ impl Reap {
         Ok(Outcome::Reaped { finished })
     }
 
-    /// Calls `reap` to remove records of a deleted mailbox, and deletes the tombstone when no record is left. Returns whether
-    /// the mailbox is completely gone.
+    /// Calls `reap` to remove some of the records that remain of a deleted mailbox. When none is left, also removes the mailbox's
+    /// deletion marker (tombstone). Returns whether the mailbox is completely gone.
     fn reap_mailbox(
         &self,
         account: AccountId,
@@ -206,7 +206,7 @@ pub struct Sweep {
 pub enum SweepRows {
     /// The stored outcomes of the commands with these ids.
     Results(Vec<CommandId>),
-    /// Entries ("steps") in the delivery history of messages. The entries of a message that is still in the spool are kept.
+    /// Entries ("steps") in the delivery history of messages. The entries of a message that is still in the mail queue are kept.
     Trail(Vec<TrailKey>),
     /// Logged attempts to call webhooks, by the names of their records. The caller has checked that they are old enough to be
     /// deleted.
@@ -294,7 +294,8 @@ impl Sweep {
         Ok(Outcome::Done)
     }
 
-    /// Whether a message arrived before `self.before` and has left the spool.
+    /// Whether a message's delivery history may be deleted: the message arrived before the cutoff time `self.before`, and has
+    /// left the mail queue.
     fn is_history_expired(&self, message: MessageId, tx: &Transaction<'_>) -> Result<bool, Rejected> {
         Ok(message.id().timestamp() < self.before && !tx.exists(&message_key(self.tenant, message))?)
     }

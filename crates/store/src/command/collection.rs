@@ -103,7 +103,7 @@ pub struct ChangeCollection {
     pub change: CollectionChange,
 }
 
-/// A change of a collection.
+/// A change of a collection, such as a calendar or an address book.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum CollectionChange {
     /// Sets and removes WebDAV properties, such as the colour. If the given account owns the collection, the collection's
@@ -111,7 +111,7 @@ pub enum CollectionChange {
     Properties(AccountId, Vec<(String, Option<String>)>),
     /// Gives another account of the tenant access to the collection. `None` revokes the access.
     Share(AccountId, Option<AccessLevel>),
-    /// Sets or removes the secret of the collection's public link.
+    /// Sets or removes the secret token in the public link through which a collection, such as a calendar, is shared.
     Link(Option<[u8; 16]>),
     /// Deletes the collection. Its items are removed later, by [`Reap`](super::Reap).
     Delete,
@@ -180,8 +180,8 @@ fn set_share(
         return Err(Rejected::NotPermitted("a collection has one owner"));
     }
 
-    // Clean up while sharing changes: remove deleted collections from the list of the account that gets access (the grantee), and
-    // deleted accounts from those that the collection is shared with.
+    // Use this change of a share to drop stale entries: deleted collections from the list of the account that gets access (the
+    // grantee), and deleted accounts from those that the collection is shared with.
     let mut list: CollectionList = tx
         .find(&keys::collection_list_key(tenant, grantee))?
         .unwrap_or_default();
@@ -215,7 +215,8 @@ fn set_share(
     tx.put(keys::collection_list_key(tenant, grantee), &list)
 }
 
-/// Tells the owner and the grantees that their lists of collections have changed.
+/// Tells the owner of a collection, and the accounts that it is shared with, that their lists of collections (such as calendars)
+/// have changed.
 fn notify_list_change(key: &MailboxKey, row: &CollectionRow, tx: &mut Transaction<'_>) {
     let tenant = key.tenant;
     for &account in row.shares.keys().chain([&row.owner]) {
@@ -223,7 +224,8 @@ fn notify_list_change(key: &MailboxKey, row: &CollectionRow, tx: &mut Transactio
     }
 }
 
-/// Deletes the records of a collection itself, and leaves a tombstone for the removal of its items.
+/// Deletes the records that describe a collection, such as a calendar. Leaves a deletion marker (tombstone), so that garbage
+/// collection removes the collection's items later.
 fn delete(key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     tx.delete(key.collection_key());
     tx.delete(key.collection_state_key());
@@ -236,7 +238,8 @@ fn delete(key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     )
 }
 
-/// Deletes the collections of an account. The caller must update the tenant's usage.
+/// Deletes all collections of an account: its calendars, address books, notes and file folders. The caller must update the
+/// tenant's storage usage.
 pub(super) fn delete_all(
     tenant: TenantId,
     account: AccountId,
@@ -269,8 +272,8 @@ pub(super) fn delete_all(
     Ok(())
 }
 
-/// Deletes records of a deleted collection, or its tombstone if `records` is empty. Returns whether the collection is completely
-/// gone.
+/// Garbage collection for a deleted collection, such as a calendar: deletes the given `records` or, if that list is empty, the
+/// collection's deletion marker (tombstone). Returns whether the collection is completely gone.
 pub(super) fn reap(
     tenant: TenantId,
     id: MailboxId,
@@ -305,8 +308,9 @@ pub(super) fn reap(
     Ok(records.is_empty())
 }
 
-/// Deletes the listed records of item removals that are older than `before`. Also raises the collection's `floor`: the MODSEQ up
-/// to which clients can no longer be told about removals.
+/// Deletes those of the listed records of removed items that are older than `before`. Such records tell synchronising clients
+/// which items have left a collection, such as a calendar. Also raises the collection's `floor`: the MODSEQ up to which clients
+/// can no longer be told about removals.
 pub(super) fn sweep(
     key: &MailboxKey,
     modseqs: &[ModSeq],
@@ -324,7 +328,8 @@ pub(super) fn sweep(
     tx.put(key.collection_state_key(), &state)
 }
 
-/// Tells the sessions of an account, on all nodes, to read its collections and devices again.
+/// Tells the sessions of an account, on all nodes, to reload the account's collections (such as calendars) and ActiveSync
+/// devices.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WakeAccount {
     /// The account's tenant.

@@ -29,7 +29,8 @@ pub const REPLY_PROTOCOL: &str = "calendar-reply";
 /// many new addresses.
 pub const TOO_MANY_NEW: &str = marks::TOO_MANY_NEW_RECIPIENTS_TEXT;
 
-/// How many address digests each of an account's 256 records holds. The oldest digest is dropped first.
+/// The addresses that an account has written to are stored as hashes, spread over 256 records. This is the most hashes in one
+/// such record; the oldest hash is dropped first.
 const DIGESTS_PER_RECORD: usize = 16;
 /// How many recipients of one message are remembered, so that a mass mailing does not displace all other correspondents.
 const MAX_REMEMBERED_RECIPIENTS: usize = 20;

@@ -36,7 +36,7 @@ use crate::{
 pub struct Deliver {
     /// The message's tenant.
     pub tenant: TenantId,
-    /// The message in the spool.
+    /// The id of the message to deliver, which is in the mail queue (spool).
     pub message: MessageId,
     /// The number of the recipient within the message.
     pub recipient: RecipientNumber,
@@ -51,7 +51,8 @@ pub struct Deliver {
     pub filings: Vec<Filing>,
     /// The delivery result to record for the recipient if the message is stored in no mailbox: `Delivered` or `Bounced`.
     pub unfiled: Settlement,
-    /// Redirects, replies and notifications to add to the spool. Their data is deleted when a rejected command is dropped.
+    /// The messages that this delivery sends: redirects, replies and notifications. They are added to the mail queue. If the
+    /// command is rejected, dropping it deletes their data.
     pub sent: Vec<(Accept, Arc<PendingBlob>)>,
     /// The records by which Sieve's `vacation` and `duplicate` recognise later deliveries.
     pub tracked: Vec<TrackedName>,
@@ -63,9 +64,11 @@ pub struct Deliver {
 /// stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Filing {
-    /// The message data with an edited header. With `None`, the data in the spool is shared.
+    /// The message data with the header as a Sieve script has edited it. With `None`, the mailboxes share the data of the queued
+    /// message.
     pub edited: Option<Arc<PendingBlob>>,
-    /// The header fields that this delivery adds, and the summary for IMAP.
+    /// The header fields that this delivery puts before the message, and the parsed envelope and body structure that are cached
+    /// for IMAP.
     pub summary: MessageSummary,
     /// The conversation thread proposed for the message. If one of its Message-IDs is already known in the account, the message
     /// joins that existing thread instead.
@@ -146,7 +149,8 @@ impl Deliver {
             TrailEvent::Settled(self.unfiled.clone())
         };
 
-        // Each stored copy has its own reference to the blob, so the spool's reference ends with the last recipient.
+        // If this was the last recipient, the message leaves the mail queue, so release the queue's reference to the message
+        // data. Each copy in a mailbox has its own reference.
         if pending.is_last() {
             release_blob(tenant, pending.message.blob(self.message), tx)?;
         }

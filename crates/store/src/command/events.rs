@@ -148,8 +148,8 @@ pub(super) fn publish_received_for<'r>(
     let incoming = to.filter(|(_, route)| match route {
         Route::Local(_) | Route::Discard | Route::List => true,
         Route::Remote(_) | Route::Forward { .. } => is_from_outside,
-        // No `message.received` event here for these recipients. Mail for another tenant gets its event in that tenant, when the
-        // copy is accepted there.
+        // Recipients with these routes cause no `message.received` event here. Mail for another tenant causes the event in that
+        // tenant, when its copy is accepted there.
         Route::Tenant(_) | Route::Webhook(_) | Route::Archive(_) | Route::Members { .. } => false,
     });
     let to = Vec::from_iter(incoming.map(|(address, route)| (address.clone(), local_account(route))));
@@ -179,8 +179,8 @@ pub(super) fn publish_received_for<'r>(
     publish(event, Some((id, &mut message)), tx)
 }
 
-/// Publishes the event for a delivery attempt that has ended. Webhooks are added as recipients, so the message may have more
-/// pending recipients afterwards.
+/// Publishes the event that reports the result of a delivery attempt. Each webhook call is queued as a further recipient of the
+/// message, so the message may have more pending recipients afterwards.
 pub(super) fn publish_attempt(
     tenant: TenantId,
     (id, message): (MessageId, &mut SpoolMessage),
@@ -414,8 +414,8 @@ pub(super) fn schedule(tenant: TenantId, key: DueKey, tx: &mut Transaction<'_>) 
     Ok(())
 }
 
-/// Adds a message to the spool whose only recipients are webhooks. The new message is empty, or shares the data of `mail`, which
-/// has no room for more recipients.
+/// Queues webhook calls by adding a message to the mail queue whose only recipients are those webhooks. The new message is empty,
+/// or shares the data of `mail`, the message that the event is about, which has no room for more recipients.
 fn spool_for_webhooks(
     tenant: TenantId,
     recipients: Vec<Addressee>,

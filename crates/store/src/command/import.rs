@@ -1,6 +1,7 @@
-//! Commands that add messages to a mailbox without the spool: from a client, or from another mailbox.
+//! Commands that add messages to a mailbox without going through the mail queue: from a client, or from another mailbox.
 //!
-//! A copy writes the message's summary again under the new UID, so that a scan reads the summaries of a mailbox in UID order.
+//! A copy writes the message's summary (its cached header fields and structure) again under the new UID, so that a scan reads the
+//! summaries of a mailbox in UID order.
 
 use std::sync::Arc;
 
@@ -35,9 +36,10 @@ use crate::{
 
 /// How many messages one command may import.
 pub const MAX_IMPORTED: usize = 1000;
-/// The maximum sum of [`NewMessage::octets`] in one command, in bytes.
+/// The most bytes that the messages may add to one import command: the limit for the sum of their [`NewMessage::octets`].
 pub const MAX_IMPORTED_OCTETS: usize = 7 << 20;
-/// How many messages one command may copy: their summaries must fit into one transaction.
+/// How many messages one command may copy. Each copy rewrites the message's cached header fields and structure, and all these
+/// writes must fit into one transaction.
 pub const MAX_COPIED: usize = 512;
 /// Estimated number of bytes that copying an ordinary message writes.
 pub(super) const USUAL_COPY_OCTETS: usize = 2048;
@@ -67,15 +69,16 @@ pub struct NewMessage {
     /// The conversation thread proposed for the message; `None` proposes a new thread. If one of its Message-IDs is already known
     /// in the account, the message joins that existing thread instead.
     pub thread: Option<ThreadId>,
-    /// Whether all, part or none of the message's MIME structure was parsed to build its IMAP summary.
+    /// Whether all, part or none of the message's MIME structure was parsed to build the envelope and body structure that are
+    /// cached for IMAP.
     pub parsed: Parsed,
     /// The encoded envelope, body structure and header fields; see [`MessageSummary::summary`].
     pub summary: Option<Bytes>,
 }
 
 impl NewMessage {
-    /// Returns how many bytes this message adds to the command: its summary and its last chunk. The other chunks are already
-    /// stored.
+    /// Returns how many bytes this message adds to the command: its cached header fields and structure, and the last chunk of its
+    /// data. The other chunks are already stored.
     #[must_use]
     pub fn octets(&self) -> usize {
         self.blob.sealed.last_chunk.len() + self.summary.as_ref().map_or(0, Bytes::len)

@@ -52,11 +52,12 @@ impl From<&Item> for ItemVersion {
 pub struct PutItem {
     /// The collection that gets the item.
     pub collection: MailboxKey,
-    /// The version of the item that has this name now; `None` to add a new item.
+    /// The version of the existing item (such as an event) that is replaced, as the caller has read it; `None` to add a new item.
     pub replaced: Option<ItemVersion>,
     /// The item to store. The command sets its `id`, `children`, `created`, `modified`, `lowest_end` and `modseq`.
     pub item: Item,
-    /// The item's newly uploaded blob; `None` if the content is inline, or shares the blob of another item.
+    /// The newly uploaded data of the item, such as a file; `None` if the content is stored inside the item's record, or shares
+    /// the data of another item.
     pub upload: Option<Arc<PendingBlob>>,
 }
 
@@ -106,7 +107,8 @@ impl PutItem {
         Ok(written)
     }
 
-    /// Adds the item's reference to its blob. For inline content, only checks the size.
+    /// Adds the item's reference to the blob that holds its content. If the content is stored inside the item's record instead,
+    /// only checks its size.
     fn add_blob_reference(&self, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
         let tenant = self.collection.tenant;
         match (&self.item.content, &self.upload) {
@@ -122,7 +124,7 @@ impl PutItem {
     }
 }
 
-/// Removes an item. A folder must be empty.
+/// Removes an item, such as an event, a contact or a file, from its collection. If the item is a folder, it must be empty.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RemoveItem {
     /// The collection that has the item.
@@ -146,8 +148,9 @@ impl RemoveItem {
     }
 }
 
-/// Renames or moves an item to an unused name. In another collection the item gets a new id, and only an empty folder can move
-/// there. The outcome is [`Outcome::ItemWritten`].
+/// Renames an item, such as a file or an event, or moves it to another folder or collection. The new name must be unused. In
+/// another collection the item gets a new id, and a folder can move there only if it is empty. The outcome is
+/// [`Outcome::ItemWritten`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct MoveItem {
     /// The collection that has the item now.
@@ -156,7 +159,7 @@ pub struct MoveItem {
     pub item: ItemVersion,
     /// The destination collection, in the same tenant. It may be the same as `from`.
     pub to: MailboxKey,
-    /// The id of the destination folder, or [`TOP`].
+    /// The id of the destination folder, or [`TOP`] for the top level of the collection.
     pub parent: Uid,
     /// The item's name in the destination folder.
     pub name: String,

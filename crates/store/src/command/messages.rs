@@ -54,7 +54,7 @@ pub use message::mailbox::FlagChange;
 pub struct Append {
     /// The message's tenant.
     pub tenant: TenantId,
-    /// The message in the spool.
+    /// The id of the message to deliver, which is in the mail queue (spool).
     pub message: MessageId,
     /// The number of the recipient within the message.
     pub recipient: RecipientNumber,
@@ -74,11 +74,12 @@ pub struct Append {
     /// The conversation thread proposed for the message. If one of its Message-IDs is already known in the account, the message
     /// joins that existing thread instead.
     pub thread: ThreadId,
-    /// Whether all, part or none of the message's MIME structure was parsed to build its IMAP summary.
+    /// Whether all, part or none of the message's MIME structure was parsed to build the envelope and body structure that are
+    /// cached for IMAP.
     pub parsed: Parsed,
     /// The encoded envelope, body structure and header fields; see [`MessageSummary::summary`].
     pub summary: Option<Bytes>,
-    /// A delivery report for the sender, to add to the spool in the same transaction.
+    /// A delivery status notification (DSN) for the sender, to add to the mail queue in the same transaction.
     pub accept: Option<Box<Accept>>,
 }
 
@@ -86,7 +87,8 @@ impl Append {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let pending = PendingRecipient::find(self.tenant, self.message, self.recipient, self.attempt, tx);
         let step = TrailKey::of_recipient(self.message, self.recipient, self.attempt);
-        // An open attempt has no step in the message's history yet, so only a repeated command needs to read the history.
+        // Failing to find the pending recipient may mean that this command is a retry. Then the message's delivery history has an
+        // entry for this attempt, from which the first outcome is returned again.
         if pending.is_err()
             && let Some(step) = tx.find_undamaged::<TrailStep>(&step.key(self.tenant))?
         {
@@ -117,7 +119,8 @@ impl Append {
         check_tenant_quota(self.tenant, tx)?;
 
         pending.publish(Some(appended), None, tx)?;
-        // The last recipient takes over the spool's reference to the blob, which saves writing the reference count.
+        // The new copy in the mailbox needs a reference to the message data. If this is the last recipient, the message leaves
+        // the mail queue, and the copy takes over the queue's reference, which saves writing the reference count.
         if !pending.is_last() {
             add_reference(self.tenant, pending.message.blob(self.message), tx)?;
         }

@@ -25,18 +25,19 @@ use crate::{
     },
 };
 
-/// For a migration: raises a mailbox's UIDNEXT and MODSEQ to those of its original on another server, and may adopt that
-/// mailbox's UIDVALIDITY. Clients that know a lower MODSEQ are told that all missing messages have vanished, because expunges on
-/// the other server have left no records here.
+/// For a migration from another IMAP server: raises a mailbox's UIDNEXT and MODSEQ to those of the original mailbox, and may
+/// adopt the original's UIDVALIDITY. This server does not know which messages were expunged over there. So a client that
+/// resynchronises from a lower MODSEQ is told that every UID without a message has vanished.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AlignMailbox {
     /// The local copy of the mailbox.
     pub mailbox: MailboxKey,
-    /// The UIDVALIDITY to adopt; `None` keeps the current one. Adopting one restarts the UIDs of an empty mailbox at 1.
+    /// The original mailbox's UIDVALIDITY, which the local copy takes over; `None` keeps the current value. If an empty mailbox
+    /// takes over a value, its UIDs restart at 1.
     pub uid_validity: Option<UidValidity>,
     /// The mailbox's UIDNEXT is raised to at least this value.
     pub uid_next: Uid,
-    /// All later changes get a MODSEQ above this one.
+    /// The original mailbox's highest MODSEQ. All later changes of the local copy get a higher MODSEQ.
     pub modseq: ModSeq,
 }
 

@@ -23,16 +23,18 @@ use crate::{
 pub enum Offload {
     /// Records an object as pending, before it is uploaded.
     Begin(ObjectName),
-    /// Replaces local chunks by an uploaded object. The object becomes unused instead if its upload was abandoned, if the blob
-    /// was deleted, or if another object has replaced the chunks.
+    /// Completes an upload to the S3 bucket: deletes the local chunks, and records the uploaded object in their place. The object
+    /// is marked as unused instead if its upload was abandoned, if the message data was deleted, or if another object has already
+    /// replaced the chunks.
     Finish(StoredObject),
     /// Marks an object as unused, if its upload is still pending.
     Abandon(ObjectName),
     /// Removes the record of an unused S3 object, after the object was deleted from the bucket. The timestamp says when the
     /// object became unused, and is part of the record's key.
     Forget(Timestamp, ObjectName),
-    /// Like `Finish`, but also replaces an object that is in use, and is rejected if the upload was abandoned. Used for
-    /// encrypted copies of objects and for direct uploads.
+    /// Completes an upload to the S3 bucket like `Finish`, but the new object may also replace an object that is in use. Rejected
+    /// if the upload was abandoned. Used for encrypted copies of objects, and for messages that are uploaded straight to the
+    /// bucket.
     Replace(StoredObject),
 }
 
@@ -88,7 +90,7 @@ fn finish(object: &StoredObject, tx: &mut Transaction<'_>) -> Result<(), Rejecte
     tx.put(bucket::usage_key(), &read_usage(tx)?.plus(object))
 }
 
-/// Ends a pending upload, and marks its object as unused unless that object is in use.
+/// Gives up a pending upload to the S3 bucket, and marks its object for deletion, unless the store already uses that object.
 fn abandon(name: &ObjectName, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     tx.delete(bucket::pending_object_key(name));
     match tx.find::<StoredObject>(&bucket::used_object_key(name))? {

@@ -1,11 +1,11 @@
-//! The command for JMAP submissions and snoozed messages.
+//! The command for JMAP email submissions and snoozed messages.
 //!
-//! The queue starts to deliver a due message without writing anything, so a cancellation could not be atomic against a delivery.
-//! A scheduled submission is therefore accepted with the due time [`ON_RELEASE`](crate::record::spool::ON_RELEASE), and becomes
-//! due only by [`OutboxChange::Release`].
+//! The queue starts to deliver a due message without writing to the store, so a cancellation could not tell whether a delivery
+//! has begun. Therefore a message that is scheduled for later sending is queued with the special due time
+//! [`ON_RELEASE`](crate::record::spool::ON_RELEASE), and becomes due only through the command [`OutboxChange::Release`].
 //!
-//! The message enters the spool at once. Submitting it only at its send time could refuse it when its user is no longer there,
-//! and would hide it from operators.
+//! The message enters the mail queue at once. If it were submitted only at its send time, it could be refused when the user is no
+//! longer there to notice, and administrators would not see it until then.
 
 use message::{
     id::{AccountId, MailboxId, MessageId, TenantId},
@@ -63,7 +63,7 @@ pub struct EmailMove {
 /// A change of an [`Outbox`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum OutboxChange {
-    /// Records the submission of a message that the same batch accepts into the spool.
+    /// Records a JMAP email submission. Another command in the same batch adds the submitted message to the mail queue.
     Submit {
         /// The submission's record. The command sets `created`, `modified` and `scheduled`.
         submission: SubmittedMail,
@@ -82,8 +82,8 @@ pub enum OutboxChange {
     /// Removes a scheduled message from the spool, and makes its email a draft again. `Stale` if the queue may have begun to
     /// deliver it.
     Cancel(MessageId, Option<EmailMove>),
-    /// Records how many entries the delivery history of a submitted message has, in [`SubmittedMail::steps`]. This counts as a
-    /// change of the submission.
+    /// Records the current number of entries in a submitted message's delivery history, in [`SubmittedMail::steps`]. This marks
+    /// the submission as changed, so that JMAP clients fetch its new delivery status.
     Progress(MessageId, Option<u32>),
     /// Removes the record of a submission, unless the message still waits for its scheduled send time.
     Expire(MessageId),
@@ -107,7 +107,7 @@ impl ChangeOutbox {
         let mut outbox: Outbox = tx.find(&key)?.unwrap_or_default();
         self.change(&mut outbox, tx)?;
 
-        // Only the newest finished submissions are kept.
+        // Limit the outbox's list of submissions: of those that are no longer pending, keep only the newest `MAX_SUBMISSIONS`.
         let finished = outbox
             .submissions
             .iter()
@@ -292,7 +292,8 @@ impl ChangeOutbox {
         let envelope: Option<SubmittedEnvelope> = tx.find_undamaged(&key)?;
         let submitted_count = envelope.map_or(0, |envelope| envelope.named.len());
 
-        // Webhooks get their events, and an external archive its copy, even for a canceled message.
+        // Cancel only the real recipients. The other entries in the queue stay, so that webhooks get their events, and an
+        // external archive its copy, even for a canceled message.
         recipients.retain(|(_, recipient)| !matches!(recipient.route, Route::Webhook(_) | Route::Archive(_)));
         let never_due = recipients
             .iter()
@@ -404,8 +405,9 @@ impl ChangeOutbox {
 
 type Recipients = Vec<(RecipientNumber, SpoolRecipient)>;
 
-/// Whether the queue cannot have started a delivery to this recipient. Holding and releasing each count as one attempt, so a held
-/// recipient with only one attempt went straight from waiting to being held.
+/// Whether the queue cannot have started a delivery to this recipient of a scheduled message. That is so if the recipient still
+/// waits for the send time, or went straight from waiting to being on hold. Putting on hold and releasing each count as an
+/// attempt, so the second case shows as a held recipient with exactly one attempt.
 fn was_never_due(recipient: &SpoolRecipient) -> bool {
     let is_held = matches!(recipient.state, RecipientState::Held { .. });
     recipient.awaits_release() || (is_held && recipient.attempts == 1)

@@ -121,7 +121,8 @@ pub(super) fn read_plan(tenant: TenantId, tx: &Transaction<'_>) -> Result<Tenant
     Ok(tx.find(&PLANS.named(tenant, ONLY))?.unwrap_or_default())
 }
 
-/// Counts an accepted message in the tenant's daily usage. Rejects a submitted message if the tenant may not send it.
+/// Counts a message that enters the mail queue in its tenant's daily usage. Rejects an outgoing message if the tenant may not
+/// send it.
 pub(super) fn count_message(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     let tenant = spooled.tenant;
     let arrival = &spooled.arrival;

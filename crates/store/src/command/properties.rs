@@ -146,7 +146,8 @@ fn update_shared_mailbox_index(
         shared.0.remove(&(key.account, key.mailbox));
     }
 
-    // Deleted mailboxes are dropped from the index only when the index is full.
+    // The account's index of shared mailboxes may still list mailboxes that were deleted. Those entries are dropped only when the
+    // index is full.
     if shared.0.len() > MAX_SHARED {
         for (owner, mailbox) in std::mem::take(&mut shared.0) {
             if tx.exists(&MailboxKey::new(tenant, owner, mailbox).state())? {
@@ -202,8 +203,8 @@ impl SetMetadata {
         require_account(tenant, account, tx)?;
 
         let mut users = BTreeSet::from([account]);
-        // A command cannot list the members of a group. If the ACL names a group, the caller's check of the user's rights is
-        // trusted.
+        // Find out whether the mailbox's ACL names a group. A command cannot list a group's members, so in that case the caller's
+        // check of the user's rights is trusted.
         let mut has_groups = false;
         if let Some(mailbox) = self.mailbox {
             let key = MailboxKey::new(tenant, account, mailbox);

@@ -1,4 +1,5 @@
-//! Reference counts of message data: a blob is added with one reference, and deleted with its last.
+//! Reference counts of message data (blobs): a blob is added with one reference, and is deleted when its last reference is
+//! released.
 
 use std::ops::Range;
 
@@ -17,8 +18,8 @@ use crate::{
     record::{blob::BlobRow, bucket::CHUNKS_PER_OBJECT, mailbox::BlobTombstone},
 };
 
-/// A blob with at most this many chunks is deleted together with its last reference. A larger blob leaves a tombstone, and its
-/// chunks are deleted later.
+/// Message data with at most this many chunks is deleted at once when its last reference is released. Larger data gets a deletion
+/// marker (tombstone), and garbage collection deletes its chunks later.
 const MAX_CHUNKS_AT_ONCE: u32 = 16;
 
 /// Completes the upload of a blob: writes its last chunk, and its record with a reference count of 1.

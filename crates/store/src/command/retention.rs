@@ -45,9 +45,9 @@ pub(super) fn read_legal_holds(tenant: TenantId, tx: &Transaction<'_>) -> Result
     Ok(tx.find(&LEGAL_HOLDS.named(tenant, ONLY))?.unwrap_or_default())
 }
 
-/// Adds a message that was just accepted to the archives of its tenant. The copies of a post to a mailing list, which may be
-/// thousands, enter only the internal archive, and only if they go to local accounts, because a legal hold must find these
-/// copies.
+/// Adds a message that was just accepted to its tenant's compliance archives: the internal archive, and the external one that
+/// gets copies by mail. A mailing list may send thousands of copies of a post. Those copies enter only the internal archive, and
+/// only if they go to local accounts, because a legal hold must find them.
 pub(super) fn archive(spooled: &Spooled, is_of_list: bool, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     // Password recovery mail is not archived: an auditor could use its link to take over the account.
     if spooled.arrival.protocol == LINK_PROTOCOL {

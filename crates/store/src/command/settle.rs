@@ -1,4 +1,5 @@
-//! Commands on recipients in the spool: they are delivered, deferred, held, bounced or removed.
+//! Commands on the recipients of messages in the mail queue (spool): the recipients are delivered, deferred, held, bounced or
+//! removed.
 
 use std::collections::BTreeSet;
 
@@ -32,13 +33,13 @@ use crate::{
 /// Records the result of an attempt to deliver a message to a recipient. A delivery into a local mailbox uses
 /// [`Append`](super::Append) instead.
 ///
-/// A repeated command with the same id returns the same outcome, and does not accept `accept` again. A held recipient is
-/// released by deferring it.
+/// A repeated command with the same id returns the same outcome, and does not queue the message in the field `accept` again. To
+/// release a recipient that is on hold, record the result `Deferred`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Settle {
     /// The message's tenant.
     pub tenant: TenantId,
-    /// The message in the spool.
+    /// The id of the message in the mail queue (spool) whose delivery was attempted.
     pub message: MessageId,
     /// The number of the recipient within the message.
     pub recipient: RecipientNumber,
@@ -49,10 +50,12 @@ pub struct Settle {
     pub settlement: Settlement,
     /// A new route for the recipient's further attempts; `None` keeps the current route.
     pub route: Option<Route>,
-    /// The path of the delivering actor in the supervision tree, for the message's history.
+    /// The name of the worker (actor) that attempted the delivery, as its path in the supervision tree. It is recorded in the
+    /// message's delivery history.
     pub actor: String,
-    /// A message to accept in the same transaction: a copy for another tenant, or a delivery report for the sender. With
-    /// `Deferred` the report is a delay warning, and the recipient is marked as warned.
+    /// A further message to add to the mail queue in the same transaction: a copy for another tenant, or a delivery status
+    /// notification for the sender. If the delivery was deferred, the notification is a delay warning, and the recipient's record
+    /// notes that the warning was sent.
     pub accept: Option<Accept>,
 }
 
@@ -103,7 +106,7 @@ impl Settle {
 }
 
 impl Accept {
-    /// Puts all recipients of the accepted message on hold, as quarantined for this reason.
+    /// Puts all recipients of the message that was just queued on hold, and records that they are quarantined for `reason`.
     pub(super) fn quarantine(&self, reason: &str, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
         for recipient in (0..self.spooled.recipients.len() as u16).map(RecipientNumber::new) {
             let why = Reason::new(ReasonKind::Quarantined, reason);
@@ -129,13 +132,14 @@ impl Accept {
 pub struct Remove {
     /// The message's tenant.
     pub tenant: TenantId,
-    /// The message in the spool.
+    /// The id of the message in the mail queue (spool) that loses recipients.
     pub message: MessageId,
     /// The numbers of the recipients to remove. All must be pending.
     pub recipients: Vec<RecipientNumber>,
     /// The reason, for the message's history: at most [`MAX_FACT_OCTETS`] bytes.
     pub why: String,
-    /// The path in the supervision tree of the actor that removes the recipients, for the message's history.
+    /// The name of the worker (actor) that removes the recipients, as its path in the supervision tree. It is recorded in the
+    /// message's delivery history.
     pub actor: String,
 }
 
@@ -208,7 +212,7 @@ impl PauseDomain {
     }
 }
 
-/// A recipient in the spool, with its message.
+/// A recipient that still waits for delivery in the mail queue (spool), together with the record of its message.
 pub(super) struct PendingRecipient {
     tenant: TenantId,
     id: MessageId,

@@ -1,4 +1,4 @@
-//! The command that accepts a message into the spool.
+//! The command that accepts a message into the mail queue (spool).
 
 use std::sync::Arc;
 
@@ -43,16 +43,19 @@ use crate::{
 /// deleted, the repetition is rejected with `Exists`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Accept {
-    /// The envelope and recipients. They are shared with the change feed, so that the queue need not read them from the store.
+    /// The message's envelope and recipients. The notification of the commit shares this value, so that the delivery queue need
+    /// not read it from the store.
     pub spooled: Arc<Spooled>,
     /// The last chunk of the message's blob, in its stored form. Empty if the message shares the blob of another message.
     pub last_chunk: Bytes,
-    /// The path of the accepting actor in the supervision tree, for the message's history.
+    /// The name of the worker (actor) that accepted the message, as its path in the supervision tree. It is recorded in the
+    /// message's delivery history.
     pub actor: String,
     /// The SMTP reply to the client, for the message's history.
     pub reply: String,
     headline: Headline,
-    /// The message's spool records, which are encoded in the caller's thread to save the committer that work.
+    /// The records that put the message into the mail queue. They are encoded in the caller's thread, to save the store's single
+    /// writer thread that work.
     #[serde(skip, default = "not_encoded")]
     records: Result<Vec<(Key, Bytes)>, Rejected>,
 }
@@ -84,7 +87,8 @@ impl Spooled {
         }
     }
 
-    /// Returns the spool records of a recipient as they are before its first attempt, so that the queue need not read them.
+    /// Builds the mail queue's records of the message and one recipient, as they are before the first delivery attempt, so that
+    /// the queue need not read them from the store.
     #[must_use]
     pub fn view(&self, number: RecipientNumber) -> Option<SpoolView> {
         Some(SpoolView {
@@ -133,14 +137,16 @@ impl Addressee {
 }
 
 impl Accept {
-    /// Accepts a message that comes from this server, not from a client.
+    /// Makes the command that queues a message which this server has generated, such as a bounce, rather than received from a
+    /// client.
     #[must_use]
     pub fn generated(spooled: Spooled, sealed: SealedBlob, actor: &str) -> Self {
         let reply = format!("250 2.0.0 Ok, accepted as {}", spooled.message);
         Self::new(spooled, sealed, actor, reply)
     }
 
-    /// Accepts a message from this server that shares the data of another message. The other message must still be in the spool.
+    /// Makes the command that queues a message which this server has generated, and which shares the data of another message. The
+    /// other message must still be in the mail queue.
     #[must_use]
     pub fn sharing(spooled: Spooled, headline: Headline, actor: &str) -> Self {
         let sealed = SealedBlob {
@@ -157,7 +163,7 @@ impl Accept {
         self.last_chunk.is_empty()
     }
 
-    /// Accepts the message whose data is in `sealed`.
+    /// Makes the command that accepts a message into the mail queue. `sealed` is the message's completely written data.
     #[must_use]
     pub fn new(
         spooled: Spooled,

@@ -30,8 +30,8 @@ impl Command {
                 Receivers::Webhook(owner, _) => *owner,
                 Receivers::All | Receivers::Streams => command.event.tenant,
             },
-            // If the result of a delivery attempt comes with a copy of the message for another tenant, that other tenant is
-            // returned, because the command changes its counters.
+            // A delivery attempt may pass a copy of the message to another tenant. In that case the other tenant is returned,
+            // because queueing the copy changes that tenant's counters.
             Self::Settle(command) => command
                 .accept
                 .as_ref()

@@ -64,10 +64,12 @@ pub(super) fn join(
     Ok(thread_of_own_id.unwrap_or(thread.id))
 }
 
-/// Returns the hashes of the Message-IDs in a message's encoded IMAP summary: the message's own, then the suggested thread, then
-/// the ancestors with the nearest first.
+/// Returns the hashes by which a message's conversation thread is looked up: that of its own Message-ID, then the `suggested`
+/// thread id, then those of the Message-IDs that it replies or refers to. The Message-IDs come from `summary`, the message's
+/// encoded cache of header fields.
 fn hash_message_ids(summary: &[u8], suggested: ThreadId) -> Vec<ThreadId> {
-    // An encoded summary begins with its version, the IMAP envelope and the common header fields.
+    // The encoded cache of a message's metadata (`summary`) begins with a version number, the IMAP envelope and the common header
+    // fields. Only the header fields are needed here.
     let Ok((1, _, header)) = postcard::from_bytes::<(u8, &[u8], &[u8])>(summary) else {
         return Vec::new();
     };
@@ -108,8 +110,8 @@ fn merge(
         }
     }
     let Some(&oldest) = roots.iter().min() else {
-        // For each of the threads, the chain of merges to its root is longer than a command may follow. The message can still
-        // join the first thread, because queries follow any number of merges.
+        // No root was found: each conversation thread has been merged into others more often than a command may follow. The
+        // message can still join the first thread, because queries follow any number of merges.
         return Ok(threads.first().copied());
     };
 

@@ -42,7 +42,8 @@ impl Batch<'_> {
         self.encrypt_chunks(&mut writes)?;
         self.extend(writes);
 
-        // Count this task as a command, so that the batch is synced to disk.
+        // The rewritten values must be synced to disk. Only a batch with commands is synced, so count this encryption as a
+        // command.
         self.commands += 1;
         self.sequence += 1;
         Ok(())

@@ -14,8 +14,9 @@ use crate::{
     shared::Core,
 };
 
-/// The maximum number of dry runs for one batch. A fetched record may refer to further records, which the next dry run finds.
-/// Longer chains of references are read one key at a time.
+/// Before a batch is applied to a remote database, its commands are tried in dry runs to find the records to prefetch. This is
+/// the most dry runs for one batch. A fetched record may refer to further records, which the next dry run finds; longer chains of
+/// references are read one key at a time.
 const MAX_DRY_RUNS: usize = 8;
 
 /// Fills a cache with the records that `tasks` will read. A failure is ignored here, because the real reads of the tasks try
@@ -43,7 +44,8 @@ pub(crate) fn load_for<'t>(
             return;
         }
 
-        // A dry run assumed that uncached keys are absent. If such a key exists after all, the command needs another dry run.
+        // A dry run, which finds the keys that a command reads, treats uncached keys as absent. If such a key exists after all,
+        // the command may read further keys, so it needs another dry run.
         for (proposal, keys) in trials {
             let has_guessed_wrong = keys.iter().any(|key| cached(key).flatten().is_some());
             if has_guessed_wrong {

@@ -45,13 +45,15 @@ const ROWS_MEMTABLE_OCTETS: u64 = 8 << 20;
 /// The size in bytes of the memtable for message chunks. A flush of 32 MiB delays commits by 50 ms, and a flush of 8 MiB by 20
 /// ms, at the same throughput.
 const BLOB_MEMTABLE_OCTETS: u64 = 8 << 20;
-/// The keyspaces whose large values are stored in value files, apart from their keys, each with the size in bytes from which a
-/// value counts as large. This keeps compactions from copying message data and summaries.
+/// The keyspaces whose large values are stored in separate value files, apart from their keys, each with the size in bytes from
+/// which a value counts as large. This keeps compactions from copying message data and cached header fields.
 const VALUE_FILE_THRESHOLDS: [(Keyspace, u32); 2] = [(Keyspace::Blob, 1024), (Keyspace::Summary, 256)];
-/// The number of tables (SSTables) flushed from memory that triggers a compaction. fjall merges these tables with all tables of
-/// the next level that lie between their first and last key. That is nearly the whole level, because records of several kinds,
-/// tenants and mailboxes grow side by side. So the next level must be small: it grows to this same number of tables of the target
-/// size. With fjall's defaults, the cost of storing a message rises with the number of stored messages (`examples/growth.rs`).
+/// The number of tables (SSTables) flushed from memory that triggers a compaction.
+///
+/// fjall merges these tables with all tables of the next level whose keys overlap with theirs. That is nearly the whole level,
+/// because new records are spread over many kinds, tenants and mailboxes. So the next level must stay small, and this number also
+/// sets its size, counted in tables of the target size. With fjall's defaults, the cost of storing a message rises with the
+/// number of stored messages (see `examples/growth.rs`).
 const COMPACTION_TRIGGER_TABLES: u8 = 8;
 /// The target size of fjall's table files (SSTables), in bytes. It must not be much smaller: fjall merges a table of a lower
 /// level only if that table is at most 50 times this size, and a compaction that reclaims space leaves tables of 64 MB.
@@ -255,8 +257,8 @@ impl Engine for FjallEngine {
     }
 
     /// Whether the keyspace has at least `MIN_TOMBSTONES` deletion markers (tombstones), and they are at least a third of its
-    /// entries. That share is low because a deleted record may still have its old value beside the tombstone, so even a keyspace
-    /// of only deleted records may be just half tombstones.
+    /// entries. The threshold is so low because a deleted record may count as two entries, its old value and its tombstone. Even
+    /// in a keyspace of only deleted records, just half of the entries may be tombstones.
     fn has_many_tombstones(&self, space: Keyspace) -> bool {
         let tree = &self.keyspaces.of(space).tree;
         let tombstones = tree.tombstone_count();

@@ -71,7 +71,8 @@ pub trait RemoteEngine: Engine + Any {
 /// The operations with which a remote engine pauses, resumes or closes the committer's queue, through its [`StoreLink`]. This is
 /// a trait so that engines do not depend on the types of commands.
 pub(crate) trait QueueControl: Send + Sync {
-    /// Refuses waiting and new tasks until [`Self::resume`]. Deletions of chunks stay queued, because nobody would retry them.
+    /// Refuses waiting and new requests to the store until [`Self::resume`]. Requests to delete the chunks of abandoned uploads
+    /// stay queued, because nobody would retry them.
     fn pause(&self);
 
     /// Accepts tasks again after [`Self::pause`].

@@ -1,8 +1,8 @@
-//! The record of the last `check store --accept-truncation` on a remote database.
+//! The record that an administrator has accepted a loss of data in a remote database, with `check store --accept-truncation`.
 //!
 //! That command runs on one node, but the file `mark` (the newest durable sequence number) in every node's data directory still
 //! counts the lost commands. So the database records the acceptance, and each data directory keeps a copy of the last acceptance
-//! that it has applied. An acceptance lowers a mark only once, so a later loss is noticed again.
+//! that it has applied. Each acceptance lowers a node's saved sequence number only once, so a later loss is noticed again.
 
 use std::{
     fs, io,
@@ -33,12 +33,13 @@ const CLOCK_SKEW: Duration = Duration::from_secs(60);
 /// An administrator's acceptance of a loss of data. The default value stands for a store that has never accepted a loss.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct AcceptedLoss {
-    /// The time of the acceptance, in milliseconds since 1970. A counter could not order acceptances, because restoring the
-    /// database rolls a counter back too.
+    /// The time at which the administrator accepted the data loss, in milliseconds since 1970. It tells which acceptance is
+    /// newer. A counter could not do that, because restoring the database would roll the counter back too.
     pub(super) at: u64,
     /// The sequence number of the newest command that survived the loss.
     pub(super) sequence: u64,
-    /// How often the IMAP UIDs have been advanced, over all acceptances.
+    /// How often the store's IMAP UID counters have been moved forward in total. Each accepted data loss moves them once, so that
+    /// no UID of a lost message is reused.
     advances: u32,
 }
 
@@ -95,9 +96,9 @@ impl AcceptedLoss {
         Ok(accepted)
     }
 
-    /// Whether this acceptance of a data loss applies to a node: true if the node's sequence number file at the path `mark` was
-    /// last written before the acceptance. A node that has committed since then did so in another copy of the database, and
-    /// nobody has accepted the loss of that mail.
+    /// Whether this acceptance of a data loss applies to a node. It does if the node's file with the newest durable sequence
+    /// number, at the path `mark`, was last written before the acceptance. A node that has committed commands since then did so
+    /// in another copy of the database, and nobody has accepted the loss of that mail.
     pub(super) fn covers(self, mark: &Path) -> io::Result<bool> {
         let accepted_at = UNIX_EPOCH + Duration::from_millis(self.at);
         Ok(fs::metadata(mark)?.modified()? <= accepted_at + CLOCK_SKEW)

@@ -31,7 +31,8 @@ impl Rebuild<'_> {
             }
         }
 
-        // An object that is in use must not stay on the list of objects to delete.
+        // Salvage may have brought back an old entry that lists an S3 object for deletion. Drop such entries for objects that are
+        // in use.
         for row in UNUSED_OBJECTS.records_of_all_tenants(&view)? {
             let (_, (since, _), name) = row?;
             if self

@@ -12,8 +12,8 @@ use crate::{
 
 const SALVAGE_HOLD_NAME: &str = "salvage";
 
-/// Puts each tenant of a rebuilt store under a legal hold named `salvage`. This includes tenants that have legal holds, because
-/// the salvaged record of those holds may be an older version.
+/// Puts each tenant of a salvaged store under a legal hold named `salvage`, because the original holds may be lost. This includes
+/// tenants that have legal holds, because the salvaged record of those holds may be an older version.
 pub(crate) fn hold_all_tenants(engine: &dyn Engine, lost: &dyn Fn(String)) -> Result<(), StoreError> {
     let rebuild = Rebuild { engine, lost };
     for row in TENANTS.records_of_all_tenants(&rebuild.view())? {

@@ -31,7 +31,7 @@ use crate::{
 /// The prefix of the new name that a mailbox gets if its name is lost.
 const RECOVERED_NAME_PREFIX: &str = "Recovered-";
 
-/// The placeholder for a message whose summary record is lost.
+/// The empty placeholder that a message gets if its summary, the record with its added and cached header fields, is lost.
 const NO_SUMMARY: MessageSummary = MessageSummary {
     prefix: Bytes::new(),
     parsed: Parsed::Whole,
@@ -73,7 +73,8 @@ impl Rebuild<'_> {
             }
             match self.find_only_account_in_partition(&mailbox_key)? {
                 Some(owner) => self.ensure_mailbox(MailboxKey::new(tenant, owner, id), None)?,
-                // The owner is unknown, so drop the record. `recover_orphaned_messages` recovers the message from its data.
+                // The account that owned this record's mailbox is unknown, so drop the record. `recover_orphaned_messages` later
+                // recovers the message from its data.
                 None => self.delete(key)?,
             }
         }
@@ -85,8 +86,8 @@ impl Rebuild<'_> {
         self.remove_records_without_owner(&RECENT_MARKS, &STATES)
     }
 
-    /// Guesses the owner of a record from the partition in its key: returns the account in that partition, if the partition has
-    /// exactly one account.
+    /// Guesses the account that owns a record. Keys contain a partition number that is derived from the account. If exactly one
+    /// account is in the partition of `key`, that account is returned.
     pub(super) fn find_only_account_in_partition(&self, key: &Key) -> Result<Option<AccountId>, StoreError> {
         let accounts = ACCOUNT_STATES.related_key(key).bytes;
         let accounts = KeyRange::prefix(
@@ -209,8 +210,8 @@ impl Rebuild<'_> {
                 continue;
             };
 
-            // Drop keywords that the mailbox no longer knows, and correct the size if the summary with the added header lines
-            // is lost.
+            // Repair the message's record: drop keywords that are missing from the mailbox's list of keywords. If the record with
+            // the header lines that were added at delivery (the summary) is lost, also correct the message's size.
             let known = keywords.numbers(&keywords.flags(&message.flags));
             if summary.is_none() || known != message.flags {
                 lost_keywords += u32::from(known != message.flags);

@@ -146,7 +146,7 @@ impl Rebuild<'_> {
         }
     }
 
-    /// Removes chunks and summaries that belong to no message.
+    /// Removes the chunks of message data, and the records of cached header fields (summaries), that belong to no message.
     pub(super) fn remove_orphans(&self) -> Result<(), StoreError> {
         for key in SUMMARIES.keys(&self.view())? {
             let key = key?;

@@ -50,15 +50,15 @@ pub(super) fn postpone_repair(
         store.write((sealed_marker_key(), Some(mark.clone())))?;
     }
 
-    // Delete the marker that all data is encrypted: where a value is lost, an older plain-text version may have taken its
-    // place.
+    // Delete the marker record which says that all data is encrypted. That may no longer be true: where the newest value of a key
+    // is lost, salvage may have recovered an older version in plain text.
     store.write((all_encrypted_marker_key(), None))?;
     store.write((unrepaired_key(), Some(mark.clone())))?;
     if may_lack_holds {
         store.write((lost_legal_holds_marker_key(), Some(mark)))?;
     }
 
-    // Copy the key file too, because it may hold the last copy of the root key.
+    // Also copy the file `root-key`, because it may hold the last copy of the root key, which protects all other encryption keys.
     if let Ok(file) = key_file::read(from) {
         let path = store.dir().to_owned();
         file.write(&path).map_err(|why| BackupError::Io { path, why })?;

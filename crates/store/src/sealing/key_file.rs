@@ -33,7 +33,7 @@ use crate::{
 /// The name of the key file in the data directory.
 pub const NAME: &str = "root-key";
 
-/// The name of the key file's entry for the root key after a recovery has wrapped it with a new master key.
+/// The name under which the key file stores the root key after `encryption recover` has encrypted that key with a new master key.
 const RECOVERED_ENTRY_NAME: &str = "recovered";
 
 /// Serialises updates of the key file, because two writers would use the same temporary file.
@@ -110,8 +110,8 @@ fn updated(old: &KeyFile, store: KeyRecords<'_>) -> Result<KeyFile, StoreError> 
         }
     }
 
-    // The master key has been rotated, and no earlier master key may open the key file any more. So drop the copy of the root key
-    // that an earlier `encryption recover` has wrapped.
+    // If the master key has been rotated, no earlier master key may open the key file any more. So drop the copy of the root key
+    // that `encryption recover` once encrypted with an earlier master key.
     if new.0.get(&entry_key(MASTER)) != old.0.get(&entry_key(MASTER)) {
         new.0.remove(&entry_key(RECOVERED_ENTRY_NAME));
     }
@@ -123,8 +123,8 @@ pub fn sealer(dir: &Path, master: Option<&MasterKeySource>) -> Result<Sealer, En
     read(dir)?.root(keyring::master_key(master)?).map(Sealer::new)
 }
 
-/// Wraps the root key in the key file with `master`, so that this master key opens the data directory. `known` is the recovery
-/// key or the previous master key.
+/// Regains access to an encrypted data directory: decrypts the root key in the key file with `known`, which is the recovery key
+/// or the previous master key, and encrypts it with the new master key `master`.
 pub fn recover(dir: &Path, master: Option<&MasterKeySource>, known: &str, now: Timestamp) -> io::Result<()> {
     recovered(dir, master, known, now)
         .map_err(io::Error::other)?

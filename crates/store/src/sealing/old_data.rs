@@ -27,7 +27,8 @@ use crate::{
 
 /// How many bytes of old data one step of the encryption pass reads. Deliveries wait while the committer rewrites that much data.
 const STEP_BYTES: u64 = 1 << 20;
-/// The bytes that each record counts towards `STEP_BYTES`, in addition to its value.
+/// The bytes that each record counts in addition to its value, when the work of one step of encrypting old data is measured
+/// against `STEP_BYTES`.
 const RECORD_OVERHEAD_BYTES: u64 = 512;
 /// A step of encrypting old data is refused unless the disk has room for this many bytes of new mail.
 const MIN_FREE_DISK_BYTES_FOR_STEP: u64 = 64 << 20;
@@ -53,7 +54,7 @@ pub enum OldDataError {
 /// on](crate::view::View::is_sealed).
 #[derive(Debug)]
 pub struct OldData {
-    /// The ranges of keys that are left to do, the next range last.
+    /// The ranges of keys whose records are still to be encrypted. The next range to process is the last in the list.
     ranges: Vec<KeyRange>,
 }
 

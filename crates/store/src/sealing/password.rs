@@ -11,7 +11,7 @@ use crate::{
 };
 
 impl PasswordKey {
-    /// Generates a random key for passwords.
+    /// Generates a random key for encrypting the passwords of external accounts from which mail is fetched.
     pub fn random() -> Result<Self, EncryptionError> {
         random().map(Self)
     }

@@ -23,8 +23,8 @@ use crate::{
 pub enum KeyHome {
     /// The key is in the shard of this tenant. The keys of [`SYSTEM_TENANT`] are in the main shard.
     Tenant(TenantId),
-    /// The key is in whichever shard has written it. Such keys belong to no tenant, but are written too often to be kept in one
-    /// shard.
+    /// The key is stored in whichever shard has written it, so a read must look in all shards. Such keys belong to no tenant, but
+    /// are written too often to be kept in one shard.
     AnyShard,
 }
 

@@ -20,8 +20,8 @@ impl Store {
         core.engine.reclaim(&|| self.room_for_compaction(), &mut watch)
     }
 
-    /// Whether the mail queue's keyspace consists mostly of the tombstones of delivered mail, which each search for due mail
-    /// has to read.
+    /// Whether the mail queue's keyspace is worth compacting: it consists mostly of the deletion markers (tombstones) of
+    /// delivered mail, which slow down each search for mail that is due.
     #[must_use]
     pub fn should_compact_spool(&self) -> bool {
         self.inner.core.engine.has_many_tombstones(Keyspace::Spool)

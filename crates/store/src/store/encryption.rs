@@ -11,7 +11,8 @@ use crate::{
     space::Space,
 };
 
-/// The free bytes that [`Store::scrub`] needs, because it fills a journal with dummy values.
+/// The free disk space in bytes that [`Store::scrub`] needs to erase old plain-text data. To force the engine to begin a new
+/// journal, that method fills the current journal with dummy values.
 const SCRUB_BYTES: u64 = 192 << 20;
 
 /// The marker file that says that [`Store::scrub`] has erased all old plain-text data. It is in the engine's folder, so that it

@@ -21,8 +21,8 @@ impl Store {
     /// wait for commands that are under way. Blocks.
     pub fn committed_outcome(&self, tenant: TenantId, id: CommandId) -> Result<Option<Outcome>, ReadError> {
         let view = self.snapshot().skip_unavailable();
-        // The tenant's record is not needed. Reading it makes this function fail if the tenant's own shard is down, instead of
-        // wrongly reporting that there is no outcome.
+        // Read the tenant's record, although its content is not needed. The read fails if the tenant's database shard is down, so
+        // that this function does not wrongly report that the command has no stored outcome.
         crate::read::directory::tenant(&view, tenant)?;
         record(&view, &once::result(id))
     }

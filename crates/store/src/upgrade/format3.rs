@@ -79,8 +79,9 @@ impl OldAccountState {
     }
 }
 
-/// A mailbox record as the first builds of store format 3 wrote it. Later builds of that format wrote the current record. The
-/// current record cannot be decoded as this type by mistake, because its creation time would be read as the length of `rights`.
+/// A mailbox record as the first builds of store format 3 wrote it. Later builds of that format already wrote today's layout. A
+/// record in today's layout cannot be mistaken for this type: its creation time would be read as the length of `rights`, and
+/// decoding would fail.
 #[derive(Serialize, Deserialize)]
 pub(super) struct OldMailbox {
     name: MailboxName,

@@ -116,7 +116,8 @@ impl StoreCheck<'_> {
         self.check_table(&RECENT_MARKS, |check, key, _, _, _| {
             check.require_owner(key, &STATES)
         })?;
-        // Entries for deleted accounts and mailboxes may be left in both `ACLS` and `SHARED`, so they are not counted.
+        // Check that the ACLs of mailboxes match the accounts' indexes of mailboxes shared with them. Entries for deleted
+        // accounts and mailboxes may be left on both sides, so they are skipped.
         self.check_table(&ACLS, |check, key, tenant, _, row| {
             for grantee in row.0.into_keys() {
                 if grantee == ANYONE || check.view.has(&mailbox::account_state(tenant, grantee))? {
@@ -193,8 +194,9 @@ impl StoreCheck<'_> {
             self.count("entries of the index of changed messages", &entry, 1);
         }
 
-        // The MODSEQ at append normally grows with the UID. The exception is a mailbox that is being migrated from another
-        // server, which may add a message with a lower UID, and then raises `vanished_floor` to that message's MODSEQ.
+        // A message with a higher UID was normally appended at a higher MODSEQ. The exception is a migration from another server,
+        // which may insert a message with a low UID later. The migration then raises the mailbox's `vanished_floor` to that
+        // message's MODSEQ, by which the exception is recognised here.
         let was_placed = owner
             .state
             .is_none_or(|state| owner.newest <= state.vanished_floor);

@@ -54,7 +54,8 @@ impl StoreCheck<'_> {
             Ok(())
         })?;
 
-        // The chunks of blobs that are still being written are accounted for by their upload markers.
+        // Count the table of unfinished uploads as checked. Its records account for the chunks of messages that are still being
+        // written.
         self.tables.insert(*UPLOADS);
         for key in UPLOADS.keys(self.view)? {
             self.count_record()?;

@@ -45,7 +45,8 @@ impl Expunge {
         self.remove(kept.as_ref(), tx)
     }
 
-    /// Expunges without keeping the messages for undelete: for messages that were moved elsewhere, or must not be restored.
+    /// Expunges the messages without keeping them for a later undelete. This is for messages that were moved elsewhere, or that
+    /// must not be restored.
     pub(in crate::command) fn apply_permanently(
         &self,
         tx: &mut Transaction<'_>,

@@ -91,13 +91,14 @@ impl Backpressure {
         }
     }
 
-    /// Whether a writer is waiting.
+    /// Whether a write is currently blocked, waiting for fjall's worker thread to catch up.
     #[cfg(test)]
     pub(super) fn waits(&self) -> bool {
         self.waiting.load(Acquire)
     }
 
-    /// Seals full memtables in place of the busy worker. Returns whether the next batch may be written.
+    /// Seals full memtables so that they can be flushed. fjall's worker thread normally does that, but is busy now. Returns
+    /// whether the next batch may be written.
     fn make_room(&self, database: &Database, keyspaces: &Keyspaces) -> Result<bool, fjall::Error> {
         for space in Keyspace::ALL {
             if keyspaces.is_full(space) && keyspaces.sealed_memtables(space) < MAX_SEALED_MEMTABLES {
@@ -105,8 +106,8 @@ impl Backpressure {
             }
         }
 
-        // The worker queues each flush behind the rotation requests that cause it. So if no flush is left and no memtable is
-        // full, the worker has handled all rotation requests.
+        // Each request to rotate a full memtable makes fjall's worker thread queue a flush. So if no flush is pending and no
+        // memtable is full, the worker has handled all rotation requests.
         let full = Keyspace::ALL.iter().any(|&space| keyspaces.is_full(space));
         if !full && database.outstanding_flushes() == 0 {
             self.requests.store(0, Release);

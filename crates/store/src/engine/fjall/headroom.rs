@@ -51,7 +51,8 @@ impl Headroom {
         Ok(())
     }
 
-    /// Switches to the newest journal if fjall has begun another one, and tops up the preallocated space.
+    /// Moves the preallocation of disk space to the newest journal file if fjall has begun another one, and tops up the
+    /// preallocated space.
     pub(super) fn renew(&mut self, gauge: &SpaceGauge) {
         if self.journal.is_some() && journal::newest(&self.dir).ok() != self.journal {
             self.journal = None;
@@ -60,8 +61,8 @@ impl Headroom {
         self.refill(0, gauge);
     }
 
-    /// Tops up the headroom if less than three quarters of it would be left after writing `bytes`. Returns false if the disk is
-    /// too full for that.
+    /// Preallocates more disk space behind the journal if less than three quarters of the target amount would be left after
+    /// writing `bytes`. Returns false if the disk is too full for that.
     fn refill(&mut self, bytes: u64, gauge: &SpaceGauge) -> bool {
         let wanted = gauge.headroom_bytes();
         if self.left >= bytes + wanted / 4 * 3 || self.allocate(bytes + wanted) {

@@ -182,9 +182,9 @@ impl Journals {
             while let Some(batch) = Batch::take(&mut rest) {
                 let at = octets.len() - rest.len();
 
-                // The committer syncs each batch with commands before it writes another batch. So finding this batch proves that
-                // the journal was synced up to the end of the previous batch with commands. The batches of a cluster replica
-                // prove nothing, because a replica syncs many batches at once.
+                // The store syncs each batch that contains commands before it writes another batch. So the existence of this
+                // batch proves that the journal was synced up to the end of the previous batch with commands. The batches of a
+                // cluster replica prove nothing, because a replica syncs many batches at once.
                 synced = commands;
                 let is_replicated = batch.items.iter().any(|item| item.key == sequence::APPLIED_KEY);
                 if batch.command().is_some() && !is_replicated {
@@ -218,8 +218,9 @@ impl Journals {
     /// Cuts off the partly written ("torn") end of each journal, so that fjall finds only intact batches, and makes those batches
     /// durable.
     ///
-    /// If no intact command precedes the torn part, only the opened engine can tell whether that part was durable. In case it
-    /// was, a copy of the journal is kept for salvage, until [`remove_copy`].
+    /// If the journals have no intact command before the torn part, it is not yet known whether that part held acknowledged
+    /// commands; that shows only once the engine is open. So a copy of the journal is kept for a salvage, until [`remove_copy`]
+    /// is called.
     pub(crate) fn repair(&self) -> io::Result<()> {
         for journal @ Journal { path, intact, .. } in &self.all {
             if self.newest.is_none() && journal.torn_octets() > 0 {
@@ -315,8 +316,8 @@ pub(super) fn newest(dir: &Path) -> io::Result<PathBuf> {
     journals(dir)?.pop().ok_or_else(|| ErrorKind::NotFound.into())
 }
 
-/// Removes the copy of a torn journal. This must happen before new writes, or salvage would replace new records with older ones
-/// from the copy.
+/// Removes the copy that was kept of a journal with a partly written end. This must happen before new writes, or a later salvage
+/// would replace new records with older ones from the copy.
 pub(crate) fn remove_copy(dir: &Path) -> io::Result<()> {
     match fs::remove_file(dir.join(TORN_JOURNAL_FILE)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),

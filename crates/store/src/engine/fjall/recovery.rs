@@ -207,7 +207,8 @@ impl Engine for RecoveringEngine {
         room: &dyn Fn() -> u64,
         watch: &mut dyn FnMut(Keyspace) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, StoreError> {
-        // No reference to the database is held during `watch`, which may wait for a write that needs to close the database.
+        // Get the database anew for each step, and hold no reference to it while the callback `watch` runs. That callback may
+        // wait for a write which has to close the database, and closing waits until all references are gone.
         reclaim_in_steps(watch, &|space| {
             self.require_running_worker()?.reclaim_step(space, room)
         })
@@ -244,7 +245,7 @@ impl Shared {
             let writer = &mut *self.writer.lock();
 
             let round = catch_unwind(AssertUnwindSafe(|| {
-                // An error is ignored here, because the next write reports it.
+                // If the database cannot be made writable, the error is ignored here, because the next write reports it.
                 if self.ensure_writable(writer).is_ok() {
                     writer.headroom.renew(&self.gauge);
                 }
@@ -275,7 +276,8 @@ impl Shared {
                 self.close_failed(writer, &error)?;
             } else if engine.worker == Worker::Paused && writer.may_open() && self.has_room_for_worker(writer)
             {
-                // There is space again: close the database, to reopen it with its worker thread.
+                // The disk has free space again. Close the database, so that it is reopened with fjall's worker thread, which was
+                // paused for lack of space.
                 drop(engine);
                 self.close(writer)?;
             } else {
@@ -347,8 +349,9 @@ impl Shared {
             return Err(StoreError::Full);
         }
 
-        // Delete now the files that compactions have made obsolete. Otherwise the old LSM trees would delete them when they are
-        // dropped, and by then the reopened database may have new files with the same names.
+        // Delete the files that compactions have made obsolete, before reopening the database. Otherwise the closed database's
+        // LSM trees would delete those files when they are dropped, and by then the reopened database may have new files with the
+        // same names.
         let old = Arc::clone(&self.current.read().trees);
         old.delete_replaced_files()
             .map_err(|error| writer.give_up(error))?;

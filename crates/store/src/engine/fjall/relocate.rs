@@ -38,7 +38,8 @@ pub(super) struct Relocation {
 /// fjall requires compaction filters to be unwind safe. No code that can panic runs under the locks of a `Relocation`.
 impl std::panic::RefUnwindSafe for Relocation {}
 
-/// The value files whose live values one compaction copies, and the tree that they belong to.
+/// The value files (fjall's files of large values) whose live values one compaction copies elsewhere, and the LSM tree that the
+/// files belong to.
 struct ValueFilesToEmpty {
     tree: AnyTree,
     files: HashSet<u64>,
@@ -87,7 +88,8 @@ impl Relocation {
         Ok(chosen)
     }
 
-    /// Makes the next compaction empty these value files.
+    /// Makes the next compaction copy all live values out of these value files (fjall's files of large values), so that the files
+    /// can be deleted.
     pub(super) fn begin(&self, tree: &AnyTree, files: HashSet<u64>) {
         let tree = tree.clone();
         *self.next.lock() = Some(ValueFilesToEmpty { tree, files });
@@ -113,7 +115,8 @@ impl Factory for Relocation {
     }
 }
 
-/// The compaction filter that rewrites the values in the chosen files. With `None`, it keeps every item unchanged.
+/// The compaction filter that moves live values out of the value files which are to be deleted, by writing those values again.
+/// With `None`, the filter keeps every item unchanged.
 struct ValueCopyFilter(Option<ValueFilesToEmpty>);
 
 impl CompactionFilter for ValueCopyFilter {

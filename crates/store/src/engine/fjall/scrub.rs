@@ -20,7 +20,8 @@ const MAX_FILLER_VALUES: usize = 80;
 /// The longest pause between two checks whether old snapshots are gone. The snapshot of a backup can last for hours.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 
-/// Returns the open database. It is called anew at each step, because a full disk closes the database.
+/// A function that returns the open database. It is called anew at each step of erasing old values, because a full disk may close
+/// and reopen the database in between.
 type Current<'c> = &'c dyn Fn() -> Result<Arc<FjallEngine>, StoreError>;
 
 /// Rewrites the store's files in three steps: forces a new journal, compacts the tables of each keyspace, and replaces the

@@ -20,8 +20,8 @@ use crate::{
 pub(super) struct Trees {
     /// One tree for each keyspace, in the order of [`Keyspace::ALL`].
     all: Vec<AnyTree>,
-    /// Set when the database has been reopened. Holds references that keep the reopened database from deleting files which these
-    /// old trees still read.
+    /// Set when the database has been closed and reopened, as after a full disk. Holds references that keep the reopened database
+    /// from deleting files which readers of these old LSM trees still need.
     successor: OnceLock<Box<dyn Any + Send + Sync>>,
 }
 
@@ -40,8 +40,8 @@ impl Trees {
         })
     }
 
-    /// A new handle to the same trees with its own reference count, so that earlier readers can be counted apart from later
-    /// ones.
+    /// Returns a new handle to the same LSM trees with its own reference count, so that the readers that began before this call
+    /// can be counted apart from later readers.
     pub(super) fn clone_for_new_readers(&self) -> Arc<Self> {
         Self::new(self.all.clone())
     }
@@ -100,8 +100,9 @@ impl Trees {
         Ok(())
     }
 
-    /// Keeps the reopened database, whose trees are `next`, from deleting the files that it was opened with, for as long as these
-    /// old trees have readers. Those readers then count as readers of `next` too.
+    /// Protects the readers of these old LSM trees after the database was reopened with the trees `next`. As long as such readers
+    /// exist, the reopened database deletes none of the files that it was opened with, and the readers count as readers of `next`
+    /// too.
     pub(super) fn keep_files_of(&self, next: &Arc<Self>) {
         let first_version = |tree: &AnyTree| tree.get_version_history_lock().get_version_for_snapshot(0);
         let versions: Vec<_> = next.all.iter().map(first_version).collect();
