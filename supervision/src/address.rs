@@ -91,8 +91,9 @@ impl<M: Send + 'static> Address<M> {
         sending.cast(msg)
     }
 
-    /// Starts the actor if it is started on demand and is not running, or if it belongs to such a subtree (see
-    /// [`crate::Branches`]). An actor that is just ending is started again afterwards. Returns without waiting for the start.
+    /// If the actor is an on-demand child that is not running, starts it. If it belongs to an on-demand subtree (see
+    /// [`crate::Branches`]), starts that subtree. An actor that is just ending is started again afterwards. Returns without waiting for
+    /// the start.
     pub fn start(&self) {
         self.slot.start_on_demand();
     }
@@ -148,14 +149,14 @@ pub struct AddressWithSubject<'a, M> {
 }
 
 impl<M: Send + 'static> AddressWithSubject<'_, M> {
-    /// Sends a message with the subject, without waiting for a reply. See [`Address::cast`].
+    /// Sends a message with its subject (what the message is about), without waiting for a reply. See [`Address::cast`].
     pub fn cast(self, msg: M) -> Result<(), Unavailable> {
         let message = SentMessage::new(msg, NanoInstant::now(), self.subject);
         let sent = self.address.slot.send(message);
         sent.map(|_| ()).map_err(|_| Unavailable)
     }
 
-    /// Sends a message with the subject, and waits for the reply. See [`Address::call`].
+    /// Sends a message with its subject (what the message is about), and waits for the reply. See [`Address::call`].
     pub async fn call<R: Send>(
         self,
         deadline: Duration,

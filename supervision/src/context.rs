@@ -59,9 +59,9 @@ impl<M: Send + 'static> Context<M> {
         reports.rfind(|report| report.subject == Some(subject) && report.kind != CrashKind::Killed)
     }
 
-    /// Calls `handle` for each crash report of the tree, one after the other, and never returns. Each report is passed on only
-    /// once, and earlier reports that are still waiting come first, including crashes of this actor. Reports that are no longer
-    /// among the latest [`crate::CRASH_REPORTS`] are skipped.
+    /// Calls `handle` for each crash report of the tree, one after the other, and never returns. Each report is passed on only once.
+    /// Reports from before this call come first, including crashes of this actor, unless they are no longer among the latest
+    /// [`crate::CRASH_REPORTS`].
     pub fn follow_crashes<H: Fn(Arc<CrashReport>) -> F, F: Future<Output = ()>>(
         &self,
         handle: H,
@@ -108,16 +108,16 @@ impl<M: Send + 'static> Context<M> {
             mailbox.stop();
         }
 
-        // An on-demand subtree (a branch) ends without waiting until this actor has emptied its mailbox, so waiting messages would
-        // be lost.
+        // If this actor is part of an on-demand subtree (a branch), the subtree ends without waiting for the actor to empty its
+        // mailbox. So if other messages are waiting, have the subtree started again.
         let is_branch = !Arc::ptr_eq(&slot, &self.run.slot);
         if is_branch && self.mailbox.depth() > 1 {
             slot.start_on_demand();
         }
     }
 
-    /// Finds the nearest place in the tree whose parent is a dynamic supervisor: either this actor's own place, or the root of the
-    /// on-demand subtree that contains this actor.
+    /// Walks up the tree to the nearest child of a dynamic supervisor: either this actor itself, or the root of the on-demand subtree
+    /// that contains this actor.
     fn enclosing_dynamic_child(&self) -> Option<Arc<Slot>> {
         let mut slot = Arc::clone(&self.run.slot);
         while let Some(parent) = slot.parent() {

@@ -1,4 +1,4 @@
-//! Reports of the latest crashes, and how often actors have crashed on the same subject.
+//! Reports of the latest crashes, and how often actors have crashed on the same subject, such as one email.
 
 use std::collections::{HashMap, VecDeque};
 use std::fmt;
@@ -73,7 +73,7 @@ pub struct CrashReport {
     pub kind: CrashKind,
     /// The error, the panic message, or the reason for the kill.
     pub text: String,
-    /// The subject of the message that the actor was handling when it crashed.
+    /// What the message that the actor was handling at the crash was about, such as an email or an account.
     pub subject: Option<Subject>,
     /// How long the actor had been running.
     pub alive: Duration,
@@ -104,11 +104,12 @@ pub(crate) struct SharedCrashHistory {
 #[derive(Debug, Default)]
 struct CrashHistory {
     latest: VecDeque<Arc<CrashReport>>,
-    /// For each subject: its count of crashes, and the serial number of its last crash.
+    /// For each subject (such as an email or an account): how often handling it has caused a crash, and the serial number of its last
+    /// crash.
     subjects: HashMap<Subject, (u32, u64)>,
-    /// The serial number of the last crash that had a subject.
+    /// The serial number of the last crash that concerned a subject, such as an email or an account.
     number: u64,
-    /// How many reports at the end of `latest` have not been returned by `take` yet.
+    /// How many reports at the end of `latest` have not been returned by `next_report` yet.
     untaken: usize,
 }
 
@@ -169,7 +170,8 @@ impl CrashHistory {
         self.latest.iter().nth_back(self.untaken).cloned()
     }
 
-    /// Counts a crash on `subject`. If the table is full, first evicts the subject whose last crash is oldest.
+    /// Counts a crash that happened while `subject`, such as an email, was handled. If the table is full, first evicts the subject
+    /// whose last crash is oldest.
     fn count(&mut self, subject: Subject) {
         if self.subjects.len() >= CRASH_SUBJECTS && !self.subjects.contains_key(&subject) {
             let oldest = self.subjects.iter().min_by_key(|(_, (_, last))| *last);

@@ -7,7 +7,7 @@ use parking_lot::{Mutex, MutexGuard};
 use crate::crash::{CrashKind, Subject};
 use crate::mailbox::Mailbox;
 
-/// The reason why a run of an actor ended.
+/// Why one execution of an actor, from its start to its end, has ended.
 pub(crate) enum EndReason {
     /// The actor stopped by itself, or its supervisor stopped it.
     Stopped,
@@ -35,7 +35,7 @@ pub(crate) struct KillSwitch(Mutex<RunState>);
 #[derive(Default)]
 pub(crate) struct RunState {
     pub(crate) mailbox: Option<Arc<Mailbox>>,
-    /// Why the run ends. Only the first reason is kept.
+    /// Why this execution of the actor ends. Only the first reason is kept.
     pub(crate) end: Option<EndReason>,
 }
 

@@ -27,7 +27,7 @@ impl ractor::Message for Envelope {}
 /// A type-erased message for any class of actor. [`crate::Address`] ensures that it has the type that the receiver expects.
 pub(crate) type AnyMessage = Box<dyn Any + Send>;
 
-/// A message in a mailbox, with the time at which it was sent and its subject.
+/// A message in a mailbox, with the time at which it was sent and what it is about (its subject).
 pub(crate) struct SentMessage {
     pub(crate) msg: AnyMessage,
     pub(crate) at: NanoInstant,
@@ -38,7 +38,8 @@ pub(crate) struct SentMessage {
 
 /// Requests of the supervision framework, which actors of every class accept.
 pub(crate) enum Control {
-    /// The settings have changed. The channel's sender is dropped when the actor and all its descendants have applied them.
+    /// The settings have changed. Nothing is sent on the channel: it closes when the actor and all its descendants have applied the new
+    /// settings.
     Configure(mpsc::Sender<Infallible>),
     /// Begin a graceful shutdown, which must end by the given deadline.
     Drain(Instant),
@@ -51,11 +52,12 @@ pub(crate) enum Control {
 
 pub(crate) struct Mailbox {
     cell: ActorCell,
-    /// The last sequence number of the actor's previous run. This mailbox numbers its messages from the next number on.
+    /// The sequence number of the last message that was sent to the actor before its latest restart. This mailbox continues the
+    /// numbering.
     first: u64,
     /// The sequence number of the last message sent.
     sent: AtomicU64,
-    /// The number of messages that the actor has handled, counted from `first` so that it can be compared with `sent`.
+    /// The number of messages that the actor has handled, plus `first`, so that it can be compared with the sequence number in `sent`.
     handled: AtomicU64,
     /// The largest sequence number whose handling has begun.
     begun: AtomicU64,
@@ -104,7 +106,8 @@ impl SentMessage {
 }
 
 impl Mailbox {
-    /// Makes a mailbox whose sequence numbers continue after `first`, the last number of the actor's previous run.
+    /// Makes a mailbox whose sequence numbers continue after `first`, the number of the last message that was sent to the actor before
+    /// its restart.
     pub(crate) fn new(cell: ActorCell, first: u64) -> Self {
         Self {
             cell,

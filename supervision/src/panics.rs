@@ -34,10 +34,10 @@ static FIRST_ESSENTIAL_PANIC: LazyLock<watch::Sender<Option<String>>> =
     LazyLock::new(|| watch::Sender::new(None));
 
 thread_local! {
-    /// Whether a panic on this thread would unwind into [`catch_panic`], whose caller then reports the panic.
+    /// Whether code on this thread is running inside [`catch_panic`]. If so, its caller reports a panic, and the panic hook must not.
     static IS_CAUGHT: Cell<bool> = const { Cell::new(false) };
 
-    /// The text of this thread's latest panic, for [`Essential`].
+    /// The text of this thread's latest panic, which an [`Essential`] guard reports when the panic unwinds through it.
     static LATEST_PANIC_TEXT: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 

@@ -26,8 +26,8 @@ pub use self::actor::STOP_LIMIT;
 pub use self::branches::Branches;
 pub use self::dynamic::{Dynamic, Reservation};
 
-/// The minimum size of the table of children at which the table is cleaned up. The cleanup removes the on-demand children that are
-/// not running and that no address points to. It runs whenever the table has doubled in size.
+/// A dynamic supervisor keeps entries for on-demand children that are not running. Entries that no address points to are removed
+/// whenever the table has doubled in size, but not while it is smaller than this.
 const MIN_SLOTS_FOR_SWEEP: usize = 1024;
 
 /// Why a dynamic child was not started.
@@ -56,7 +56,7 @@ pub(crate) struct Pool {
     restart: Restart,
     intensity: Intensity,
     limit: AtomicUsize,
-    /// The number of children and reservations that count towards `limit`.
+    /// The number of children, plus places reserved for future children, that count towards `limit`.
     taken: AtomicUsize,
     /// Whether a child is started by the first call to its address.
     on_demand: bool,
@@ -121,7 +121,7 @@ impl Pool {
         })
     }
 
-    /// Makes the place in the tree (the slot) for this dynamic supervisor's own actor.
+    /// Makes the entry in the supervision tree (the slot) for the dynamic supervisor's own actor.
     fn slot(self: &Arc<Self>, name: &str) -> Arc<Slot> {
         let below = SlotChildren::Pool(Arc::<Self>::clone(self));
         Slot::new(Arc::from(name), PoolActor::CLASS, below, Phase::Waiting)
@@ -169,7 +169,8 @@ impl DynamicChildren for Pool {
             let mut table = self.table();
             let run = match table.status.run_if_open() {
                 Ok(run) => Arc::clone(run),
-                // While the supervisor is being restarted, the caller may wait for it.
+                // The child cannot start now. Tell the caller to keep waiting only if the supervisor is down, since it will then be
+                // restarted.
                 Err(error) => return error == StartError::Down,
             };
             let Some(child) = table.child_in_slot(slot) else {
@@ -240,7 +241,7 @@ impl PoolTable {
         self.children.insert(Arc::clone(&child.slot.name), child);
     }
 
-    /// The child that occupies `slot`; `None` if it was removed, or a newer child has taken over its key.
+    /// The child at this place in the tree; `None` if it was removed, or a newer child has taken over its key.
     fn child_in_slot(&mut self, slot: &Arc<Slot>) -> Option<&mut PoolChild> {
         let child = self.children.get_mut(&slot.name)?;
         Arc::ptr_eq(&child.slot, slot).then_some(child)
@@ -257,8 +258,8 @@ impl PoolTable {
         self.sweep_at = self.children.len().saturating_mul(2).max(MIN_SLOTS_FOR_SWEEP);
     }
 
-    /// Handles a child that has ended and is not restarted. The child is removed, unless it is an on-demand child or its companion
-    /// task (a task that outlives the child's restarts) is still running.
+    /// Removes the table entry of a child that has ended and is not restarted. The entry stays if the child is started on demand, or
+    /// while a task that accompanies the child (such as the owner of its socket) is still running.
     fn retire_child(&mut self, slot: &Arc<Slot>, on_demand: bool) {
         let Some(child) = self.child_in_slot(slot) else {
             return;

@@ -75,9 +75,9 @@ impl RecentRestarts {
 /// The upper bounds of the restart delays: 20 ms for the second restart in a period, doubling up to 30 s.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(30));
 
-/// The delay before a restart, given the restart's number in the period. The first restart is immediate. Later delays lie
-/// between 50 % and 100 % of an exponential backoff. The jitter depends on the child's name, so that children that crashed
-/// together do not restart together.
+/// The delay before a restart, where `restart` is 1 for the first restart within the sliding window, 2 for the second, and so on. The
+/// first restart is immediate. Later delays lie between 50 % and 100 % of an exponential backoff. The jitter depends on the child's
+/// name, so that children that crashed together do not restart together.
 fn backoff(restart: u32, name: &str) -> Duration {
     let half = BACKOFF.wait_after(restart.saturating_sub(1)) / 2;
     let mut hasher = DefaultHasher::new();

@@ -47,7 +47,8 @@ pub(crate) struct Run {
     kill_switch: Arc<KillSwitch>,
     /// The owner of the actor's tasks. It is made on first use, because sessions, the most numerous actors, have no tasks.
     task_owner: OnceLock<Arc<TaskOwner>>,
-    /// The supervisor's run. This field must be dropped last, because dropping it may end the supervisor.
+    /// The current execution of the supervisor, which lasts as long as any child refers to it. This field must be dropped last, because
+    /// dropping it may end the supervisor.
     parent: Option<Arc<Run>>,
 }
 
@@ -57,7 +58,7 @@ impl Run {
         Self::start(slot, spawn, Arc::clone(tree), None);
     }
 
-    /// Starts a child actor of this run, without waiting for the child's `pre_start`.
+    /// Starts a child of this supervisor, without waiting for the child's `pre_start`.
     pub(crate) fn start_child(self: &Arc<Self>, slot: &Arc<Slot>, spawn: &SpawnFn) {
         Self::start(
             slot,
@@ -85,9 +86,8 @@ impl Run {
             parent,
         });
 
-        // Avoid a race with a concurrent shutdown, which first forbids new starts and then kills the registered run. This run is
-        // registered before the check below, so either the shutdown's kill finds this run, or the check sees that starts are
-        // forbidden.
+        // Register the kill switch before checking below whether starts are still allowed. A concurrent shutdown first forbids starts
+        // and then uses the registered kill switch, so in either order the new actor is stopped.
         slot.begin_run(&run.kill_switch);
         let is_closed = run
             .parent
@@ -106,7 +106,8 @@ impl Run {
         spawn(run);
     }
 
-    /// Makes the mailbox of this run. From now on the actor can be killed, and an earlier kill takes effect.
+    /// Makes the mailbox for this execution of the actor. From now on the actor can be killed, and a kill that was requested earlier
+    /// takes effect.
     pub(crate) fn attach_mailbox(&self, cell: ActorCell) -> Arc<Mailbox> {
         let mailbox = Arc::new(Mailbox::new(cell, self.slot.last_sequence_number()));
         let mut state = self.kill_switch.state();
@@ -117,7 +118,7 @@ impl Run {
         mailbox
     }
 
-    /// Records why the run ends, unless a reason has been recorded already.
+    /// Records why this execution of the actor ends, unless a reason has been recorded already.
     pub(crate) fn end(&self, end: EndReason) {
         self.kill_switch.state().end.get_or_insert(end);
     }
@@ -150,7 +151,8 @@ impl Run {
         }
     }
 
-    /// Sends an event to the supervisor actor that this run executes. A restarted supervisor does not get the event.
+    /// Sends an event to the supervisor whose execution this `Run` is. If that supervisor has been restarted since, the new one does
+    /// not get the event.
     pub(crate) fn send_event(&self, event: Event) {
         let mailbox = self.kill_switch.state().mailbox.clone();
         if let Some(mailbox) = mailbox {
@@ -158,7 +160,7 @@ impl Run {
         }
     }
 
-    /// Logs and records a crash of this run, and returns the report.
+    /// Logs and records a crash of the actor, and returns the report.
     pub(crate) fn record_crash(
         &self,
         kind: CrashKind,
@@ -169,8 +171,8 @@ impl Run {
             .report_crash(&self.slot, kind, text, subject, self.began.elapsed())
     }
 
-    /// The handle that ties the actor's background tasks to this run: the tasks end with the run, and their failure crashes the
-    /// actor.
+    /// The handle that ties background tasks to this execution of the actor: the tasks end with the actor, and their failure crashes
+    /// it.
     pub(crate) fn task_owner(&self) -> Arc<TaskOwner> {
         let owner = self.task_owner.get_or_init(|| {
             let kill_switch = Arc::downgrade(&self.kill_switch);

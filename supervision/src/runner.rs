@@ -1,4 +1,5 @@
-//! Runs an [`Actor`] on the crate ractor: counts messages, catches panics, and keeps the run alive until the state is dropped.
+//! Runs an [`Actor`] on the crate ractor: counts messages, catches panics, and delays the report of the actor's end until its state is
+//! dropped.
 //!
 //! ractor sees one type, [`Runner`], for all classes of actors. A type of its own for each class would add about 45 KiB of code
 //! per class.
@@ -25,14 +26,14 @@ use crate::run::{Run, SpawnFn};
 use crate::settings::Settings;
 use crate::slot::{Phase, SlotChildren};
 
-/// Returns a function that starts actors of class `A`. `make_args` gets the current settings and the name of the slot.
+/// Returns a function that starts actors of class `A`. `make_args` gets the current settings and the actor's name in the tree.
 pub(crate) fn make_spawn_fn<A: Actor>(
     make_args: impl Fn(&Settings, &str) -> A::Args + Send + Sync + 'static,
 ) -> SpawnFn {
     Arc::new(move |run| spawn::<A>(run, &make_args))
 }
 
-/// Starts an actor. If the start fails, the run is dropped, which notifies the supervisor.
+/// Starts an actor. If the start fails, `run` is dropped, which notifies the supervisor.
 pub(crate) fn spawn<A: Actor>(run: Arc<Run>, make_args: impl FnOnce(&Settings, &str) -> A::Args) {
     let settings = run.tree.settings();
     let args = match catch(|| make_args(&settings, &run.slot.name)) {
@@ -133,7 +134,7 @@ struct RunningActor {
     /// When the actor finished handling its last message.
     last_finished: NanoInstant,
     mailbox: Arc<Mailbox>,
-    /// This field must be dropped last, because dropping the run lets the supervisor restart the actor.
+    /// The current execution of the actor. This field must be dropped last, because dropping it lets the supervisor restart the actor.
     run: Arc<Run>,
 }
 
@@ -221,7 +222,8 @@ impl RunningActor {
 
     async fn handle_message(&mut self, message: SentMessage) -> RactorResult {
         let mailbox = &self.mailbox;
-        // A message that was already waiting begins when the previous message ended. Reusing that time saves reading the clock.
+        // If the message was already waiting when the previous one was finished, take that time as the start of its handling. This
+        // saves reading the clock.
         let begun = if message.at <= self.last_finished {
             self.last_finished
         } else {
@@ -256,7 +258,8 @@ impl RunningActor {
         self.crash_on_failure(outcome, None)
     }
 
-    /// Applies the current settings to this actor. With `done`, also passes the notification on to the actor's children.
+    /// Applies the current settings to this actor. If `done` is given, also tells the actor's children to apply them. Each child holds
+    /// a clone of `done` until it has done so.
     async fn configure(&mut self, done: Option<mpsc::Sender<Infallible>>) -> RactorResult {
         let settings = self.run.tree.settings();
         if !settings.is_same_as(&self.settings) {
@@ -276,7 +279,7 @@ impl RunningActor {
         Ok(())
     }
 
-    /// Ends the run as crashed if a function of the actor has returned an error or has panicked.
+    /// Ends the actor as crashed if one of its functions has returned an error or has panicked.
     fn crash_on_failure(
         &self,
         outcome: Result<Result<(), ActorError>, String>,

@@ -153,8 +153,8 @@ impl Running {
 
     /// The counters of all actors, summed up for each class and sorted by the name of the class.
     pub fn classes(&self) -> Vec<ClassSummary> {
-        // Read the totals of the actors that have ended before visiting the running actors. An actor that ends in between is then
-        // missed, but never counted twice.
+        // Read the totals of the ended actors first, and add the counters of the running actors afterwards. An actor that ends in
+        // between is then missed, but never counted twice.
         let mut classes = self.tree.classes();
         let now = NanoInstant::now();
 
@@ -391,8 +391,8 @@ impl fmt::Debug for Running {
     }
 }
 
-/// Looks up the slot at `path`. The key of a dynamic child may contain slashes, so the whole rest of the path is tried as a key
-/// first.
+/// Finds the actor's place in the tree (its slot) by its path. The key of a dynamic child may contain slashes, so the whole rest of the
+/// path is tried as a key first.
 fn find(root: &Arc<Slot>, path: &str) -> Option<Arc<Slot>> {
     let mut rest = path.strip_prefix('/')?.trim_end_matches('/');
     let mut slot = Arc::clone(root);
@@ -412,8 +412,8 @@ fn find(root: &Arc<Slot>, path: &str) -> Option<Arc<Slot>> {
     Some(slot)
 }
 
-/// Calls `see` for a slot and its descendants, each with the path of its parent. The actors of an on-demand subtree that is not
-/// running are skipped.
+/// Calls `see` for an actor's place in the tree (its slot) and for all places below it, each with the path of its parent. The actors of
+/// an on-demand subtree that is not running are skipped.
 fn walk_slots(
     slot: &Slot,
     parent_path: &str,

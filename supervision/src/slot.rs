@@ -22,7 +22,7 @@ const PATH_CAPACITY_BYTES: usize = 64;
 pub enum Phase {
     /// The actor is not running, and starts when it is called or when its condition becomes true.
     Idle,
-    /// The actor is not running yet. It will start after its siblings, after its backoff, or when its previous run has ended.
+    /// The actor is not running yet. It will start after its siblings, after its backoff, or when its previous instance has ended.
     Waiting,
     /// The actor is running its `pre_start`.
     Starting,
@@ -59,7 +59,7 @@ impl Phase {
     }
 }
 
-/// The children of a slot: none for a plain actor, or those of a static or dynamic supervisor.
+/// The children of an actor in the tree: none for a plain actor, or those of a static or dynamic supervisor.
 pub(crate) enum SlotChildren {
     Nothing,
     /// The children of a static supervisor, in the order of their start.
@@ -73,7 +73,8 @@ pub(crate) trait DynamicChildren: Send + Sync {
 
     fn child(&self, key: &str) -> Option<Arc<Slot>>;
 
-    /// Starts an idle child, now or when its previous run has ended. Returns false if the child cannot be started.
+    /// Starts an on-demand child that is not running: now, or as soon as its previous instance has ended. Returns false if the child
+    /// cannot be started.
     fn start_idle(self: Arc<Self>, slot: &Arc<Slot>) -> bool;
 
     /// Ends a child at once, together with its companion task (such as the task that owns its socket).
@@ -82,12 +83,13 @@ pub(crate) trait DynamicChildren: Send + Sync {
     /// Marks all children as ended for good, and refuses to start children from now on.
     fn close(&self);
 
-    /// How many consecutive steps the shutdown of one child takes. All children of a dynamic supervisor are alike in this.
+    /// How many actors shut down one after the other when one child is shut down, which is more than one only if the child is a
+    /// supervisor. The number is the same for all children of a dynamic supervisor.
     fn shutdown_steps(&self) -> u32;
 }
 
-/// Lets administrators and tests list a set of background tasks, and inject a panic into one of them. The set is either an actor's
-/// own tasks, or its companion task (which outlives the actor's restarts, for example to own a socket) with the tasks nested in it.
+/// Lets administrators and tests list the background tasks of an actor, and inject a panic into one of them. It is also used for a
+/// companion task (which outlives the actor's restarts, for example to own a socket) and the tasks that the companion has started.
 pub(crate) trait TaskControl: Send + Sync {
     /// Makes one task panic: a running task at once, or else the next task that is started.
     fn inject_panic(&self);
@@ -100,7 +102,7 @@ pub(crate) struct Slot {
     pub(crate) name: Arc<str>,
     pub(crate) class: &'static str,
     pub(crate) below: SlotChildren,
-    /// The slot of the actor's supervisor; not set for the root.
+    /// The supervisor's place in the tree; not set for the root.
     parent: OnceLock<Weak<Slot>>,
     phase: AtomicU8,
     /// The mailbox of the running actor.
@@ -110,7 +112,7 @@ pub(crate) struct Slot {
     state: Mutex<SlotState>,
 }
 
-/// The parts of a slot that change only when the actor starts, ends or is suspended.
+/// The data about an actor's place in the tree that changes only when the actor starts, ends or is suspended.
 #[derive(Default)]
 pub(crate) struct SlotState {
     run: Weak<KillSwitch>,
@@ -123,8 +125,8 @@ pub(crate) struct SlotState {
     pub(crate) crash: Option<Arc<CrashReport>>,
     /// The channel that carries control requests (such as inspection) to a suspended actor. Dropping it resumes the actor.
     controls: Option<mpsc::UnboundedSender<Control>>,
-    /// The sequence numbers of the last message sent to, and the last message begun by, the actor's previous run. See
-    /// [`Mailbox::sequences`].
+    /// Two sequence numbers from before the actor last ended: of the last message that was sent to it, and of the last message that it
+    /// began to handle. See [`Mailbox::sequences`].
     sequences: (u64, u64),
 }
 
@@ -156,7 +158,7 @@ impl Slot {
         })
     }
 
-    /// Sets the slot of the supervisor. Only the first call has an effect.
+    /// Links this actor's place in the tree to its supervisor's. Only the first call has an effect.
     pub(crate) fn set_parent(&self, parent: &Arc<Self>) {
         let _ = self.parent.set(Arc::downgrade(parent));
     }
@@ -176,8 +178,8 @@ impl Slot {
         path + &self.name
     }
 
-    /// Starts the actor if it is started on demand and is not running, or if it belongs to such a subtree. Returns false if waiting
-    /// for the actor is futile, for example because it has crashed too often and is no longer restarted.
+    /// If the actor is an on-demand child or belongs to an on-demand subtree, and is not running, starts that child or subtree. Returns
+    /// false if waiting for the actor is futile, for example because it has crashed too often and is no longer restarted.
     pub(crate) fn start_on_demand(self: &Arc<Self>) -> bool {
         let parent = self.parent();
         if !parent.as_ref().is_none_or(Self::start_on_demand) {
@@ -239,7 +241,7 @@ impl Slot {
     /// Whether an actor may have begun to handle a message whose reply was dropped.
     pub(crate) fn may_have_begun(&self, sequence: u64) -> bool {
         let (last, begun) = self.state().sequences;
-        // The message was sent to an earlier run of the actor, which has ended since.
+        // The message was sent before the actor last ended, so use the counters that were saved at that end.
         if sequence <= last {
             return sequence <= begun;
         }
@@ -251,8 +253,8 @@ impl Slot {
 
     /// Sends a control request. Returns false if the actor is not running.
     pub(crate) fn send_control(&self, control: Control) -> bool {
-        // `publish_mailbox` takes the same lock. So an actor that is starting either gets this request, or reads the new settings
-        // afterwards.
+        // Hold the lock that `publish_mailbox` also takes. An actor that is just starting then cannot miss new settings: it either gets
+        // this request, or reads the settings afterwards.
         let state = self.state();
         match &state.controls {
             Some(controls) => controls.send(control).is_ok(),
@@ -302,7 +304,7 @@ impl Slot {
         self.state().controls = None;
     }
 
-    /// Records that a new run begins in this slot, and keeps the run's kill switch.
+    /// Records that the actor is being started, and keeps the handle with which it can be killed.
     pub(crate) fn begin_run(&self, run: &Arc<KillSwitch>) {
         let mut state = self.state();
         state.run = Arc::downgrade(run);
@@ -314,7 +316,8 @@ impl Slot {
         }
     }
 
-    /// The last message sequence number of the actor's previous run. The mailbox of the next run continues after this number.
+    /// The sequence number of the last message that was sent to the actor before it ended. After a restart, its mailbox continues from
+    /// there.
     pub(crate) fn last_sequence_number(&self) -> u64 {
         self.state().sequences.0
     }
@@ -327,7 +330,8 @@ impl Slot {
         self.changed.notify_waiters();
     }
 
-    /// Empties the slot after the actor's state was dropped. Returns the actor's mailbox, if the actor had finished starting.
+    /// Clears the actor's place in the tree after its state was dropped. Returns the actor's mailbox, if the actor had finished
+    /// starting.
     pub(crate) fn release_actor(&self) -> Option<Arc<Mailbox>> {
         let mut state = self.state();
         let mailbox = self.mailbox.swap(None);
@@ -358,7 +362,7 @@ impl Slot {
         }
     }
 
-    /// Closes this slot and its descendants, so that no actor is started in them any more.
+    /// Marks this actor and its descendants as ended for good, so that none of them is started again.
     pub(crate) fn close(&self) {
         self.set_phase(Phase::Closed);
         match &self.below {
@@ -367,7 +371,8 @@ impl Slot {
         }
     }
 
-    /// The number of consecutive steps in the shutdown of this actor and its descendants. Each step may need a grace period.
+    /// How many actors may have to shut down one after the other when this actor and its descendants are shut down. Each of them may
+    /// need a grace period.
     pub(crate) fn shutdown_steps(&self) -> u32 {
         match &self.below {
             SlotChildren::Nothing => 1,

@@ -35,8 +35,8 @@ pub struct Child {
     pub(crate) slot: Arc<Slot>,
     restart: Restart,
     pub(crate) spawn: SpawnFn,
-    /// For a child that is derived from the settings: a text that describes its variant. When a reload changes this text, the child
-    /// is replaced. `None` for a fixed child.
+    /// For a child that is derived from the settings: a text that sums up the settings which the child cannot change while it runs.
+    /// When a reload changes this text, the child is replaced. `None` for a fixed child.
     kind: Option<String>,
     condition: Option<Condition>,
 }

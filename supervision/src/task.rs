@@ -46,7 +46,8 @@ pub struct Tasks<T = ()> {
     runtime: Option<Handle>,
 }
 
-// A panic cannot leave a set of tasks half changed. Released types that hold tasks are unwind safe, as they were with a `JoinSet`.
+// `Tasks` is unwind safe because a panic cannot leave it half changed. Public types that once held a `JoinSet` and now hold `Tasks`
+// need this to stay unwind safe.
 impl<T> UnwindSafe for Tasks<T> {}
 impl<T> RefUnwindSafe for Tasks<T> {}
 
@@ -194,8 +195,8 @@ impl Tasks {
     }
 }
 
-/// A value that keeps tasks running until it is dropped, from [`Tasks::hold`]. This type exists for actors whose released public
-/// API has a `JoinSet` as their state. New actors keep [`Tasks`] in their state instead.
+/// A value that keeps tasks running until it is dropped, from [`Tasks::hold`]. It is a `JoinSet` because some actors have that type as
+/// their public state, which must not change. New actors keep [`Tasks`] in their state instead.
 pub type HeldTasks = JoinSet<()>;
 
 impl<T> fmt::Debug for Tasks<T> {

@@ -64,7 +64,8 @@ pub(crate) struct Tree {
     settings: ArcSwap<Settings>,
     pub(crate) crashes: SharedCrashHistory,
     pub(crate) progress: watch::Sender<TreePhase>,
-    /// The totals of each class so far. They exclude the messages of running actors, which are counted in their mailboxes.
+    /// The counters so far for each class of actors. Messages that running actors have handled are not included yet: their mailboxes
+    /// count those.
     classes: Mutex<BTreeMap<&'static str, ClassSummary>>,
 }
 

@@ -22,8 +22,8 @@ pub type Pending<'b, T> = Pin<Box<dyn Future<Output = T> + Send + 'b>>;
 /// The accounts and mailboxes of the user's tenant. Reads may block the thread, and a change is durable when its future
 /// completes. The caller checks access rights.
 ///
-/// A turn of the session that has crashed is repeated. During the repetition, [`append`](Self::append) and [`copy`](Self::copy)
-/// return their original result if they were committed before the crash, and fail otherwise.
+/// If the session crashes while it handles an input, it is given that input again. During the repetition, [`append`](Self::append) and
+/// [`copy`](Self::copy) return their original result if they were committed before the crash, and fail otherwise.
 pub trait Backend: MessageSource + Send + Sync {
     /// Processes one step of a login: a password, or a message of a SASL exchange.
     fn log_in(&mut self, request: LoginRequest) -> Pending<'_, LoginStep>;
@@ -90,7 +90,7 @@ pub trait Backend: MessageSource + Send + Sync {
 
     /// The counters of a mailbox.
     fn counters(&self, mailbox: MailboxRef) -> Result<MailboxCounters>;
-    /// The messages of a mailbox, with all changes that are committed.
+    /// The in-memory list of a mailbox's messages, including all committed changes.
     fn view(&self, mailbox: MailboxRef) -> Result<Arc<MailboxView>>;
     /// The UIDs that were expunged after `modseq`, or `None` if the record of expunges no longer reaches back that far.
     fn vanished_since(&self, mailbox: MailboxRef, modseq: u64) -> Result<Option<NumberSet>>;
@@ -141,18 +141,18 @@ pub trait Backend: MessageSource + Send + Sync {
 pub trait MessageSource {
     /// The ids and the save date of a message.
     fn details(&self, mailbox: MailboxRef, uid: u32) -> Result<MessageDetails>;
-    /// The stored [summary](crate::summary), if any, for each of these ascending UIDs.
+    /// The stored [summary](crate::summary) (ENVELOPE, BODYSTRUCTURE and main header fields), if any, for each of these ascending UIDs.
     fn summaries(&self, mailbox: MailboxRef, uids: &[u32]) -> Result<Vec<Option<Bytes>>>;
     /// Opens a message.
     fn content(&self, mailbox: MailboxRef, uid: u32) -> Result<Arc<dyn MessageContent>>;
-    /// Opens several messages in one batch, if that is faster than opening them one by one. The result covers a prefix of `uids`,
-    /// and may be empty.
+    /// Opens several messages in one batch, if that is faster than opening them one by one. The result may cover only the first few of
+    /// `uids`, or none.
     fn open_ahead(&self, _mailbox: MailboxRef, _uids: &[u32]) -> Vec<Arc<dyn MessageContent>> {
         Vec::new()
     }
-    /// Announces that these messages will be opened next.
+    /// Tells the backend that these messages will be opened next, so that it can begin to read them.
     fn prefetch(&self, _mailbox: MailboxRef, _uids: &[u32]) {}
-    /// Looks up search keys in one block of the full-text index of the mailbox's owner.
+    /// Looks up search keys in the full-text index of the mailbox's owner, for one block (a range of consecutively indexed messages).
     fn search_index(&self, mailbox: MailboxRef, block: u32, keys: &[TextKey]) -> Result<BlockMatches>;
     /// Asks for the full-text index of the mailbox's owner to be brought up to date.
     fn request_indexing(&self, mailbox: MailboxRef) -> Result<()>;
@@ -184,7 +184,8 @@ pub struct MailboxInfo {
     pub special_use: Option<SpecialUse>,
 }
 
-/// The properties of a message that clients rarely ask for, and that are therefore not kept in the mailbox's view.
+/// The properties of a message that clients rarely ask for, and that are therefore not kept in the mailbox's in-memory list of
+/// messages.
 #[derive(Clone, Copy, Debug)]
 pub struct MessageDetails {
     /// The message's id. IMAP's EMAILID is this id with the prefix `M`.

@@ -52,9 +52,9 @@ pub(crate) async fn run(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> C
     }
 
     match (name.as_str(), cx.by_uid) {
-        // If the session crashes during a command, that command is run again with `has_crashed` set. Most commands then just
-        // fail, but those from here to the `has_crashed` arm handle the repetition themselves. For example, APPEND must report a
-        // message that was already stored, or the client would store it twice.
+        // If the session crashes during a command, that command is run again with `has_crashed` set, and most commands then just fail.
+        // The following commands handle the repetition themselves. For example, APPEND must report a message that was already stored,
+        // or the client would store it twice.
         ("APPEND", false) => append::append(cx, args).await,
         ("REPLACE", _) => append::replace(cx, args).await,
         ("COPY", _) => copy::copy(cx, args, false).await,

@@ -23,7 +23,8 @@ pub(crate) type Completion = Result<Cow<'static, str>>;
 /// Success without a response code.
 pub(crate) const COMPLETED: Completion = Ok(Cow::Borrowed("completed"));
 
-/// The session, its backend and its output during one turn. A turn handles one input, and runs at most one command.
+/// What a command works with while the session handles one input: the session, its backend and its output. One input runs at most one
+/// command.
 pub(crate) struct CommandContext<'t> {
     pub(crate) session: &'t mut ImapServer,
     pub(crate) backend: &'t mut dyn Backend,
@@ -58,8 +59,8 @@ impl CommandContext<'_> {
         }
     }
 
-    /// The current view of the selected mailbox. Also sends FLAGS and PERMANENTFLAGS if the mailbox has keywords that are new to
-    /// the client.
+    /// The current list of messages in the selected mailbox. Also sends FLAGS and PERMANENTFLAGS if the mailbox has keywords that are
+    /// new to the client.
     pub(crate) fn selected_view(&mut self) -> Result<Arc<MailboxView>> {
         let rights = self.selected_rights()?;
         let selected = self.session.require_selected()?;
@@ -223,7 +224,7 @@ impl CommandContext<'_> {
         Ok(())
     }
 
-    /// Sends BYE with this reason, drops the queued replies, and closes the connection after this turn.
+    /// Sends BYE with this reason, drops the queued replies, and closes the connection once the output is sent.
     pub(crate) fn bye(&mut self, reason: &str) {
         untagged!(self.out, "BYE {reason}");
         self.session.selected = None;

@@ -1,5 +1,4 @@
-//! Writes FETCH replies over as many turns of the session as they need. A turn can end after any item, or within a literal.
-//! RFC 9051 §7.5.2
+//! Writes FETCH replies in steps, between which the output is sent. A step can end after any item, or within a literal. RFC 9051 §7.5.2
 
 pub(crate) mod content;
 pub(crate) mod item;
@@ -93,7 +92,8 @@ impl FetchReplies {
                 .map(|row| row.uid)
                 .collect();
 
-            // A failure of this batch read is ignored: each message then reads its own summary, and reports its own error.
+            // Read the stored summaries (ENVELOPE, BODYSTRUCTURE and main header fields) of the whole batch at once. If that fails,
+            // each message reads its own summary later, and reports its own error.
             let mut summaries = backend
                 .summaries(self.mailbox, &uids)
                 .unwrap_or_default()
@@ -128,8 +128,8 @@ impl FetchReplies {
                 return Ok(true);
             }
 
-            // Pause now if the replies for another batch of messages would probably exceed the output limit. Pausing in the
-            // middle of a batch would mean reading its summaries from the store twice.
+            // Pause now if the replies for another batch of messages would probably exceed the output limit. Pausing in the middle of a
+            // batch would mean reading its messages' stored ENVELOPE and BODYSTRUCTURE twice.
             let batch_bytes = out.len() - start;
             if out.len() + batch_bytes > MAX_OUTPUT_BYTES_PER_TURN {
                 return Ok(false);
@@ -169,8 +169,8 @@ impl FetchReplies {
         backend: &dyn Backend,
         out: &mut Vec<u8>,
     ) -> Result<bool> {
-        // The output limit counts from the start of this call, so that the first part of a short reply is never sent alone. The
-        // reply can then still be taken back if its message turns out to be expunged.
+        // Count the output limit from here, so that a short FETCH reply is always written whole before any of it is sent. The reply can
+        // then still be discarded if its message turns out to be expunged.
         let limit = out.len() + MAX_OUTPUT_BYTES_PER_TURN;
         while out.len() < limit && reply.message.octets_read < MAX_READ_BYTES_PER_TURN {
             if let Some(literal) = &mut reply.literal {

@@ -1,8 +1,8 @@
 //! IMAP4rev1 and IMAP4rev2 (RFC 3501, RFC 9051) without sockets, clock or store.
 //!
-//! An [`ImapServer`] is a value. Each [turn](ImapServer::turn) gives it input and the time, runs at most one command against a
-//! [`Backend`](backend::Backend), and returns a bounded part of the reply. A copy made between two turns can continue the
-//! connection, even in the middle of a message.
+//! An [`ImapServer`] is a value. Each call of [`turn`](ImapServer::turn) gives it input and the time, runs at most one command against
+//! a [`Backend`](backend::Backend), and returns a bounded part of the reply. A copy made between two turns can continue the connection,
+//! even in the middle of a message.
 //!
 //! To follow a command, read `turn.rs`, the table in `commands.rs`, and the command's file.
 

@@ -43,7 +43,8 @@ pub(crate) struct ListRequest {
 /// A name in the mailbox hierarchy: a mailbox, a subscription, or a parent of either.
 #[derive(Debug, Default)]
 pub(crate) struct ListEntry {
-    /// The name is the first `length` bytes of `path`, which a mailbox shares with its parents.
+    /// The entry's name is the first `length` bytes of `path`. So the entries for a mailbox and for all its parents can share one
+    /// string.
     path: Arc<str>,
     length: usize,
     mailbox: Option<Arc<VisibleMailbox>>,

@@ -189,7 +189,7 @@ impl Namespace<'_> {
         Ok(self.backend.limit_rights(mailbox, granted))
     }
 
-    /// The subscribed names. A restricted login gets only the names of mailboxes that it can see.
+    /// The subscribed names. A login with a restricted credential gets only the names of mailboxes that it can see.
     pub(crate) fn subscriptions(self) -> Result<Vec<MailboxName>> {
         let mut subscriptions = self.backend.subscriptions()?;
         if self.backend.is_restricted() {
@@ -199,8 +199,8 @@ impl Namespace<'_> {
         Ok(subscriptions)
     }
 
-    /// The METADATA entries of a mailbox, or of the server for `None`. The caller has checked that the mailbox is readable. A
-    /// restricted login gets no entries of the server.
+    /// The METADATA entries of a mailbox, or of the server for `None`. The caller has checked that the mailbox is readable. A login
+    /// with a restricted credential gets no entries of the server.
     pub(crate) fn metadata(self, mailbox: Option<MailboxRef>) -> Result<Vec<(String, Bytes)>> {
         if mailbox.is_none() && self.backend.is_restricted() {
             return Ok(Vec::new());
@@ -208,7 +208,7 @@ impl Namespace<'_> {
         self.backend.metadata(mailbox)
     }
 
-    /// The quota as two pairs of usage and limit: first in bytes, then in messages. A restricted login sees no quota.
+    /// The quota as two pairs of usage and limit: first in bytes, then in messages. A login with a restricted credential sees no quota.
     pub(crate) fn quota(self) -> Result<[(u64, Option<u64>); 2]> {
         if self.backend.is_restricted() {
             return Ok([(0, None); 2]);

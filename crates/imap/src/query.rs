@@ -1,7 +1,6 @@
-//! The common part of SEARCH, SORT and THREAD: messages are examined over as many turns of the session as needed, and then the
-//! reply is built.
+//! The common part of SEARCH, SORT and THREAD: messages are examined in steps of limited work, and then the reply is built.
 //!
-//! Without an index, a search of a large mailbox can take minutes. Split into turns, it does not occupy a thread or exceed a time
+//! Without an index, a search of a large mailbox can take minutes. Split into steps, it does not occupy a thread or exceed a time
 //! limit, and a shutdown can end it.
 
 pub(crate) mod criteria;
@@ -38,8 +37,8 @@ const PROGRESS_TURNS: u32 = 256;
 /// The cost of reading one record from the store, in the units of [`MAX_WORK_PER_TURN`].
 const READ_WORK: usize = 1000;
 
-/// A SEARCH, SORT or THREAD in progress. The copies of the session that are kept for crash recovery share this state instead of
-/// cloning it, because it grows with the mailbox.
+/// A SEARCH, SORT or THREAD in progress. The session is copied after each input, so that it can recover from a crash. Those copies
+/// share this state instead of cloning it, because it grows with the mailbox.
 #[derive(Debug)]
 pub(crate) struct Query {
     view: Arc<MailboxView>,

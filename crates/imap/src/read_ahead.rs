@@ -1,4 +1,5 @@
-//! Tells the backend which messages a command will open, so that the disk, the database or the bucket can read them all at once.
+//! Tells the backend which messages a command will open, so that the disk, the database or the object storage can read them all at
+//! once.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -18,8 +19,8 @@ pub(crate) struct ReadAhead {
 }
 
 impl ReadAhead {
-    /// Returns the content of the first message in `rows`, if the backend has opened it in advance. When that message is beyond
-    /// the batch that was last read ahead, the next batch is read first.
+    /// Returns the content of the first message in `rows`, if the backend has opened it in advance. If that message lies beyond the
+    /// last batch that was read ahead, this first reads the next batch.
     pub(crate) fn next<'v>(
         &mut self,
         mailbox: MailboxRef,

@@ -36,7 +36,7 @@ pub(crate) struct Literal {
 /// One unit of input that [`CommandReader`] has read.
 pub(crate) enum Frame<'i> {
     /// A whole command, or a command up to the announcement of a literal. That literal is refused unless the caller then calls
-    /// `collect` or `stream`.
+    /// `collect_literal` or `stream_literal`.
     Line(Vec<u8>, Option<Literal>),
     /// The beginning of a command that is too long.
     TooLong(Vec<u8>),
@@ -81,8 +81,8 @@ impl CommandReader {
             let literal = end.and_then(|_| parse_announcement(line));
             let non_synchronizing = literal.filter(|literal| !literal.is_synchronizing);
 
-            // Assume that the command is refused, and skip whatever the client sends without waiting. `collect` and `stream`
-            // override this.
+            // Until the caller accepts the announced literal with `collect_literal` or `stream_literal`, treat the command as refused:
+            // skip any literal that the client sends without waiting for a continuation request.
             let Self {
                 mut text,
                 destination,

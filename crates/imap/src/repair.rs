@@ -52,8 +52,8 @@ impl LineRepair {
             return false;
         };
 
-        // Believe the field only in a binary literal or if it ends in CRLF. Scripts that end lines with LF, such as Perl's
-        // MIME::Lite, label plain text as binary.
+        // Believe `Content-Transfer-Encoding: binary` only if the message came as a binary literal, or the field ends in CRLF. Scripts
+        // that end lines with LF, such as Perl's MIME::Lite, label plain text as binary.
         let is_credible = self.expects_binary || value.ends_with(b"\r\n");
         is_credible && name.eq_ignore_ascii_case(FIELD) && value.trim_ascii().eq_ignore_ascii_case(b"binary")
     }
@@ -70,12 +70,12 @@ pub(crate) enum MessageRepair {
     },
 }
 
-/// The state needed to store a message without converting its binary parts to base64. It is kept as long as the converter has
-/// changed nothing, so that a message whose MIME structure cannot be parsed is still stored.
+/// What is needed to store an appended message without the conversion of its binary parts to base64. This is kept until the converter
+/// first changes something, so that a message whose MIME structure cannot be parsed is still stored.
 #[derive(Debug)]
 pub(crate) struct Fallback {
-    /// A filter for line ends that has been fed the base64 converter's output so far, and so can replace the converter at any
-    /// point.
+    /// The line-end filter that takes over if the conversion to base64 fails. It is fed the converter's output, so that it can take
+    /// over at any point.
     lines: LineRepair,
     /// The input that the base64 converter has consumed but not yet written out.
     held: Vec<u8>,
@@ -138,8 +138,8 @@ impl MessageRepair {
                 mem::replace(&mut **converter, fresh).finish(&mut out),
                 fallback.take(),
             ) {
-                // The converter has encoded nothing or has failed. Use the original bytes, which lack the final line end that the
-                // converter adds.
+                // The base64 converter found no binary part, or has failed. Use the original bytes, which lack the final line end that
+                // the converter adds.
                 (Ok(0) | Err(_), Some(Fallback { lines, held })) => {
                     *self = Self::Lines(lines);
                     out = self.feed(&held)?;

@@ -1,4 +1,4 @@
-//! Writes the queued replies, as many as fit into a turn, and finds what has changed in the selected mailbox.
+//! Writes the queued replies, up to the output limit for one step, and finds what has changed in the selected mailbox.
 
 use std::{collections::VecDeque, ops::RangeInclusive, sync::Arc};
 

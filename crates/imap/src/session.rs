@@ -1,4 +1,4 @@
-//! The state of a session between two turns.
+//! The state of an IMAP session between two inputs.
 
 use std::{borrow::Cow, collections::VecDeque, ops::RangeInclusive, sync::Arc, time::Duration};
 
@@ -53,7 +53,7 @@ pub enum AfterTurn {
     /// Wait for input.
     #[default]
     Read,
-    /// Run another turn with [`ImapInput::Continue`](crate::ImapInput::Continue), because more output is waiting.
+    /// Call the session again with [`ImapInput::Continue`](crate::ImapInput::Continue), because more output is waiting.
     Continue,
     /// Discard the remaining input and start TLS.
     StartTls,
@@ -119,8 +119,8 @@ pub(crate) struct Appending {
     pub(crate) rights: Rights,
     pub(crate) replaced: Option<(MailboxRef, u32)>,
     pub(crate) messages: u32,
-    /// The filter that repairs the line ends of the current message. The copies of the session that are kept for crash recovery
-    /// share this filter without harm, because a crash loses the message anyway.
+    /// The filter that repairs the line ends of the current message. It is shared with the copy of the session that is kept for crash
+    /// recovery. That does no harm, because a crash loses the message anyway.
     pub(crate) repair: Arc<Mutex<MessageRepair>>,
     /// The size of the current message so far, in bytes as the client has sent them.
     pub(crate) size: u64,
@@ -141,7 +141,8 @@ pub(crate) struct Appending {
 /// Untagged replies that are waiting to be written. They may be so long that they are written and sent in several steps.
 #[derive(Clone, Debug)]
 pub(crate) enum QueuedReply {
-    /// A report of the changes in the selected mailbox, which are determined when this entry is reached.
+    /// Stands for the replies that report changes in the selected mailbox. The changes are looked up only when this entry reaches the
+    /// front of the queue.
     Changes { may_expunge: bool },
     /// The FETCH replies that a command has asked for.
     Fetch(Box<FetchReplies>),
@@ -221,7 +222,7 @@ impl ImapServer {
         self.reader.is_in_literal()
     }
 
-    /// Whether a search is running, which can be [ended](crate::ImapInput::End) between two turns.
+    /// Whether a search is running, which can be [ended](crate::ImapInput::End) between two of its steps.
     pub fn is_searching(&self) -> bool {
         matches!(self.replies.front(), Some(QueuedReply::Query(_)))
     }
@@ -236,8 +237,8 @@ impl ImapServer {
         self.notifications.as_ref()?.selected.as_ref()
     }
 
-    /// The longest accepted command, in bytes. The limit is fixed and small before the login, so that strangers cannot use much
-    /// memory.
+    /// The longest accepted command, in bytes. The limit is fixed and small before the login, so that unauthenticated clients cannot
+    /// use much memory.
     pub(crate) fn max_line(&self) -> usize {
         self.user
             .map_or(MAX_LINE_BEFORE_LOGIN, |_| self.settings.max_line)

@@ -1,4 +1,4 @@
-//! The summary of a message: ENVELOPE and BODYSTRUCTURE as they are sent, the header fields that clients list by, and the
+//! The summary of a message: ENVELOPE and BODYSTRUCTURE as they are sent, the header fields that clients show in message lists, and the
 //! positions of all parts.
 //!
 //! It is made by a [`SummaryScanner`] while the message streams by, and stored beside it. A [`Summary`] finds one item in it
@@ -40,7 +40,8 @@ pub struct Summary<'a> {
     envelope: &'a [u8],
     /// The header fields that clients show in message lists, exactly as they are in the message.
     listed: &'a [u8],
-    /// 16-bit hashes of the names of the message's header fields that the summary does not store.
+    /// 16-bit hashes of the names of the message's other header fields, which are not stored here. They show which fields the message
+    /// lacks.
     others: &'a [u8],
     /// The encoded BODYSTRUCTURE, with a marker byte before and after each part's extension data.
     body: &'a [u8],
@@ -98,12 +99,12 @@ impl<'a> Summary<'a> {
         (!ids.parents.is_empty() || !ids.references.is_empty()).then_some(ids.references.len())
     }
 
-    /// The value of BODYSTRUCTURE, in pieces.
+    /// The value of BODYSTRUCTURE, as slices to be concatenated.
     pub fn body_structure(&self) -> impl Iterator<Item = &'a [u8]> {
         self.body.split(|byte| *byte == body::EXTENSION)
     }
 
-    /// The value of BODY, which is BODYSTRUCTURE without extension data, in pieces.
+    /// The value of BODY, which is BODYSTRUCTURE without extension data, as slices to be concatenated.
     pub fn body(&self) -> impl Iterator<Item = &'a [u8]> {
         self.body_structure().step_by(2)
     }
@@ -139,14 +140,15 @@ pub struct SummaryScanner {
     header: Vec<u8>,
 }
 
-/// The structure and header of a scanned message, from which a summary is built for each delivered copy without scanning again.
+/// The MIME structure and header of a scanned message. From these, the stored summary (ENVELOPE, BODYSTRUCTURE and main header fields)
+/// is built for each delivered copy, without scanning the message again.
 #[derive(Debug)]
 pub struct MessageOutline {
     structure: Structure,
     header: Vec<u8>,
 }
 
-/// The result of scanning a message: its summary and its thread.
+/// The result of scanning a message: its summary (ENVELOPE, BODYSTRUCTURE and main header fields) and its thread.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScannedMessage {
     /// The encoded summary, for [`Summary::read`]. It is about 1.5 KiB for an ordinary message, but has no useful upper limit.
@@ -173,8 +175,8 @@ impl SummaryScanner {
         self.outline().summarize(b"")
     }
 
-    /// Ends the scan of a message that will be delivered in several copies. From the result, a summary can be built for each copy
-    /// with its own trace fields.
+    /// Ends the scan of a message that will be delivered in several copies. Each copy has its own trace fields, such as Received, so
+    /// each gets its own summary, which is built from the result.
     pub fn outline(self) -> MessageOutline {
         MessageOutline {
             structure: self.structure.finish(),

@@ -1,4 +1,4 @@
-//! One turn of a session: input, at most one command, output.
+//! Handles one input of an IMAP session, which is called a turn: runs at most one command, and produces output.
 
 use std::mem;
 
@@ -17,20 +17,20 @@ use crate::{
     string::{put, untagged},
 };
 
-/// The event on the connection that starts a turn of the session.
+/// An event on the connection that the session must handle.
 #[derive(Clone, Copy, Debug)]
 pub enum ImapInput<'i> {
     /// The connection has just been opened, with or without TLS.
     Connected(ClientSecurity),
     /// The handshake after STARTTLS has succeeded.
     Secured(ClientSecurity),
-    /// Data has arrived. The slice holds all input that earlier turns have not consumed.
+    /// Data has arrived. The slice holds all input that the session has not consumed yet.
     Received(&'i [u8]),
-    /// The previous turn's output was sent, and that turn has asked to go on with [`AfterTurn::Continue`].
+    /// The previous output was sent, and the session had asked to go on with [`AfterTurn::Continue`].
     Continue,
     /// A mailbox or account that the session [watches](Backend::watch) may have changed.
     Changed,
-    /// The deadline of the previous turn has passed.
+    /// The deadline that came with the previous output has passed.
     Timeout,
     /// The session must end, for this reason.
     End(&'i str),

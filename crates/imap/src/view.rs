@@ -1,4 +1,4 @@
-//! An in-memory view of a mailbox's messages at one MODSEQ, which takes 40 bytes per message. Copies of a view share their
+//! A view: the in-memory list of a mailbox's messages at one MODSEQ, which takes 40 bytes per message. Copies of a view share their
 //! unchanged chunks.
 
 use std::{ops::RangeInclusive, sync::Arc};
@@ -10,17 +10,19 @@ use message::{
 
 use crate::numbers::NumberSet;
 
-/// The most messages in one chunk of a view. A change copies only the chunks that it touches.
+/// The in-memory list of a mailbox's messages is divided into chunks of at most this many. A change copies only the chunks that it
+/// touches.
 const ROWS_PER_CHUNK: usize = 512;
 
-/// The properties of a message that a mailbox's view keeps in memory.
+/// The properties of a message that are kept in the mailbox's in-memory list of messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageRow {
     /// The message's UID in this mailbox.
     pub uid: u32,
     /// The message's document number in the full-text index.
     pub document: u32,
-    /// A short check value of the message's id, for lookups in the full-text index. See [`search::id_check`].
+    /// The last three bytes of the message's id, with which the full-text index verifies that an entry belongs to this message. See
+    /// [`search::id_check`].
     pub id_check: [u8; 3],
     /// The message's size in bytes (RFC822.SIZE).
     pub size: u32,

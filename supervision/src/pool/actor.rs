@@ -1,4 +1,4 @@
-//! The actor of a dynamic supervisor: restarts, parks and shuts down its children.
+//! The actor of a dynamic supervisor: restarts its children, gives up on those that crash too often (parks them), and shuts them down.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -84,7 +84,8 @@ impl Actor for PoolActor {
         let mut table = state.pool.table();
         table.status = PoolStatus::Draining;
 
-        // Ask each running child to shut down, and forget the children of which nothing runs any more.
+        // Ask each running child to shut down. Remove the children that have neither a running actor nor a running companion task (such
+        // as the owner of a socket).
         table.children.retain(|_, child| {
             child.timer = None;
             if child.is_running && !child.slot.drain(deadline) {
@@ -102,8 +103,8 @@ impl Actor for PoolActor {
         }
         drop(table);
 
-        // If the children are supervisors, their actors shut down one after the other. Extend the deadline by a grace period for
-        // each of those steps after the first.
+        // A child that is a supervisor shuts its own children down one after the other, and each may need a grace period. Extend the
+        // deadline by one grace period for each of them after the first.
         let grace = DRAIN_GRACE.saturating_mul(state.pool.shutdown_steps() - 1);
         let left = deadline.saturating_duration_since(Instant::now()) + grace;
         state.deadline = Some(ctx.after(left, Event::AllOverdue));
@@ -146,7 +147,8 @@ impl PoolState {
             return self.restart(slot);
         }
 
-        // Crashes of on-demand children count towards the restart limit, although only the next call restarts such a child.
+        // An on-demand child is not restarted after a crash, but started by the next call. Its crashes must still count towards the
+        // restart limit.
         let counts_as_restart = self.pool.restart.should_restart(crashed) || (on_demand && crashed);
         if !counts_as_restart {
             table.retire_child(slot, on_demand);
@@ -247,7 +249,8 @@ impl PoolState {
 
     fn kill_all(&self) {
         let left = self.pool.children();
-        // The kills make no crash reports, because there may be so many that they would evict all other reports.
+        // Log one warning instead of a crash report for each killed child. There may be so many that they would evict all other
+        // reports.
         tracing::warn!(
             path = self.run.slot.path(),
             children = left.len(),

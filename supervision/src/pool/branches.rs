@@ -23,7 +23,7 @@ pub struct Branches {
 }
 
 impl Branches {
-    /// Makes a supervisor without branches. `intensity` limits the restarts of each branch.
+    /// Makes a dynamic supervisor that has no subtrees (branches) yet. `intensity` limits the restarts of each branch.
     pub fn new(name: &str, intensity: Intensity) -> Self {
         let pool = Pool::new(usize::MAX, Restart::Transient, intensity, true);
         Self {

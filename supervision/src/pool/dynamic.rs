@@ -220,11 +220,12 @@ impl<A: Actor> Reservation<A> {
 
 type Companion = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Starts a child's companion task, which outlives the child's restarts (for example to own a socket). The task holds a reference
-/// to the supervisor's current run, so the supervisor is not restarted before the companion has ended.
+/// Starts a child's companion task, which outlives the child's restarts (for example to own a socket). The task holds a reference to
+/// the supervisor's `Run` (its current execution), which delays a restart of the supervisor until the task has ended.
 fn spawn_companion(companion: Companion, slot: &Arc<Slot>, run: &Arc<Run>) -> AbortHandle {
     let guard = CompanionGuard(Arc::clone(run), Arc::clone(slot));
-    // A tuple drops its fields in order, so the companion is dropped before the guard, even if the task is aborted.
+    // The guard tells the supervisor that the child's companion task has ended, so it must be dropped after the task's future. A tuple
+    // ensures that order, even if the task is aborted.
     let pair = (companion, guard);
 
     let owner = TaskOwner::new(slot, &run.tree, Weak::new(), Instant::now());

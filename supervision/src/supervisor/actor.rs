@@ -403,7 +403,8 @@ impl SupervisedChild {
             ChildStage::Due | ChildStage::Waiting | ChildStage::Done => return self.mark_done(),
             _ if self.deadline.is_some_and(|told| told <= deadline) => return,
             ChildStage::Up if self.deadline.is_some() || slot.drain(deadline) => {
-                // A supervisor's children shut down one after the other, so each step gets a grace period.
+                // A child that is a supervisor shuts its own children down one after the other, so allow a grace period for each of
+                // them.
                 let grace = match slot.shutdown_steps() {
                     1 => Duration::ZERO,
                     steps => DRAIN_GRACE.saturating_mul(steps),

@@ -28,7 +28,8 @@ tokio::task_local! {
 pub(crate) struct TaskOwner {
     slot: Arc<Slot>,
     tree: Arc<Tree>,
-    /// Kills the actor's run when a task fails. Empty for a companion task, which outlives the runs of its actor.
+    /// The handle that kills the actor when a task fails. Empty for a companion task (such as the owner of a socket), which outlives
+    /// the restarts of its actor.
     kill_switch: Weak<KillSwitch>,
     began: Instant,
     has_ended: AtomicBool,
@@ -87,8 +88,8 @@ impl TaskOwner {
     where
         Work: Future<Output = Result<T, ActorError>> + ?Sized,
     {
-        // Register the task before checking `has_ended` and `must_panic`, so that whoever sets either flag later wakes this
-        // task.
+        // Register the task before checking `has_ended` and `must_panic`, so that the task is woken if either flag is set after the
+        // check.
         let _registration = poll_fn(|cx| Poll::Ready(self.register(name, cx.waker()))).await;
 
         let polling = poll_fn(|cx| {
@@ -127,8 +128,8 @@ impl TaskOwner {
     }
 
     fn wake_all(&self) {
-        // The tasks are woken outside the lock: a runtime that is shutting down drops a woken task at once, which takes the
-        // same lock.
+        // Collect the wakers under the lock, but wake the tasks after releasing it. A runtime that is shutting down drops a woken task
+        // at once, and dropping a task takes the same lock.
         let wakers: Vec<Waker> = {
             let tasks = self.tasks.lock();
             tasks.by_number.values().map(|(_, waker)| waker.clone()).collect()
@@ -150,8 +151,8 @@ impl TaskOwner {
         });
         self.end();
 
-        // If killing the actor has not recorded this failure as the reason, report the crash here. An error is normal while the
-        // actor is ending for another reason, and is then ignored, but a panic is always a bug.
+        // If the kill above did not record this task's failure as the cause of the actor's end, the failure must be reported here. An
+        // error is ignored if the actor was already ending, because errors are normal then, but a panic is always a bug.
         let is_companion = Weak::ptr_eq(&self.kill_switch, &Weak::new());
         if !is_reported && (is_companion || kind == CrashKind::Panic) {
             self.tree

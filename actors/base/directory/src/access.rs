@@ -26,8 +26,8 @@ impl IndexedCredential {
     }
 }
 
-/// Deletes the web sessions and recovery links of a tenant, or of one of its accounts. During a suspension these are only refused.
-/// Call this before the suspension ends, so that they do not become valid again.
+/// Deletes the web sessions and recovery links of a tenant, or of one of its accounts. While an account or tenant is suspended, its
+/// sessions and links are refused but still stored. Call this before the suspension ends, so that they do not become valid again.
 ///
 /// # Errors
 /// Fails if the store cannot be written.

@@ -28,10 +28,10 @@ use crate::{
 /// Where the mail of an alias goes.
 #[derive(Deserialize, JsonSchema)]
 pub(crate) struct Destination {
-    /// Addresses that receive its mail
+    /// Addresses that receive the alias's mail
     #[serde(default)]
     targets: Vec<Arg<EmailAddress>>,
-    /// Accept its mail and delete it
+    /// Accept the alias's mail and delete it
     #[serde(default)]
     discard: bool,
 }
@@ -161,7 +161,7 @@ pub struct AliasMemberAdd {
     /// The alias
     #[schemars(extend("format" = "alias"))]
     address: Arg<EmailAddress>,
-    /// Addresses that are to receive its mail, too
+    /// Addresses that are to receive the alias's mail, too
     targets: Vec<Arg<EmailAddress>>,
 }
 
@@ -204,7 +204,7 @@ pub struct AliasMemberRemove {
     /// The alias
     #[schemars(extend("format" = "alias"))]
     address: Arg<EmailAddress>,
-    /// Addresses that are not to receive its mail any more
+    /// Addresses that are not to receive the alias's mail any more
     targets: Vec<Arg<EmailAddress>>,
 }
 

@@ -54,8 +54,7 @@ pub use self::{
     verified::VerifiedPasswords,
 };
 
-/// The limit on concurrent password checks is divided by this number to get the share that is reserved for IP addresses from which
-/// the account has logged in before.
+/// One in this many of the concurrent password checks is reserved for IP addresses from which the account has logged in before.
 const RESERVED_PERMITS_DIVISOR: u32 = 4;
 
 /// Messages to the authenticator.
@@ -253,8 +252,8 @@ impl State {
     /// Applies the throttle: an attempt proceeds, is delayed or is refused, depending on earlier failures of its IP address and its
     /// account.
     fn admit(&mut self, ctx: &Context<Msg>, attempt: LoginAttempt, request: LoginRequest) {
-        // Remove finished tasks from the task set now, or the actor's status (`inspect`) would count them as waiting logins.
-        // Starting a task also removes the finished ones, but a login with a cached password starts no task.
+        // Remove the finished tasks from the task set, or the actor's status would count them as waiting logins. Spawning a task would
+        // remove them too, but a login with a cached password spawns none.
         while self.tasks.try_join_next().is_some() {}
 
         let admission = self
@@ -284,7 +283,8 @@ impl State {
         let directory = self.directory.clone();
         self.tasks.spawn("admission", async move {
             tokio::time::sleep(wait).await;
-            // A failed lookup can be ignored: the name then stays unknown to the snapshot, and the client gets a temporary error.
+            // A failure to load the account's records can be ignored: the login name then stays unknown to the in-memory directory, and
+            // the client gets a temporary error.
             let name = admitted.attempt.name.clone();
             drop(directory.look_up_login(name.key()).await);
             // Sending the message (`cast`) fails only if the actor has stopped, and then this task is aborted anyway.

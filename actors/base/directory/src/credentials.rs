@@ -45,14 +45,14 @@ use crate::DirectorySnapshot;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Purpose {
-    /// A connection, a stream, a long poll or a push subscription. A new login to this protocol with the credential would have to
-    /// succeed now. The caller must have looked the account up, as each login does.
+    /// The credential keeps a connection, a stream, a long poll or a push subscription open. It is valid only if a new login to this
+    /// protocol would succeed with it now. The caller must have loaded the account's records, as each login does.
     Live(Protocol),
-    /// An action that was set up to happen later, such as scheduled mail or a public link. A logout or a new password does not
-    /// cancel the action.
+    /// The credential has set up an action that happens later, such as scheduled mail or a public link. A logout or a new password does
+    /// not cancel the action.
     Deferred,
-    /// A link or address that gives access to this account, such as an invitation. The rules of [`Self::Deferred`] apply. In
-    /// addition, the link's creator must still have the right to set this account's password.
+    /// The credential has created a link or address that gives access to this account, such as an invitation. The rules of
+    /// [`Self::Deferred`] apply. In addition, the link's creator must still have the right to set this account's password.
     Takeover(AccountId),
 }
 
@@ -139,8 +139,8 @@ impl DirectorySnapshot {
         let source = match (record.is_session(), account, &record.maker) {
             (false, ..) => CredentialSource::Token(id.to_owned()),
             (true, Some(_), _) => CredentialSource::Session(id.to_owned()),
-            // A session without an account belongs to a user of the OpenID provider (this case), or to the person who ran `angarium
-            // web` (the next case).
+            // A web session without an account belongs either to a user of the OpenID provider, as in this match arm, or to the person
+            // who ran `angarium web`, as in the next arm.
             (true, None, Maker::Credential(user)) => CredentialSource::Token(user.clone()),
             (true, None, _) => CredentialSource::Local,
         };
@@ -219,8 +219,9 @@ impl DirectorySnapshot {
         if self.tenant(account).is_none() {
             return Err(Ended::AccountDeleted);
         }
-        // Check first whether `account secure` has invalidated the credential by changing the account's epoch. That reason is
-        // final, whereas a suspension may end, and `account secure` also suspends the account for a moment.
+        // First check whether the command `account secure` has revoked the credential, which it does by changing the account's epoch
+        // number. That reason takes precedence over a suspension: it is final, and `account secure` also suspends the account for a
+        // moment.
         if epoch != self.epoch_number(account) {
             return Err(Ended::AccountSecured);
         }
@@ -230,9 +231,8 @@ impl DirectorySnapshot {
         Ok(())
     }
 
-    /// Checks that the password, token, session or certificate is still valid, apart from the state of its account. With a
-    /// `protocol`, the credential must still be able to log in to that protocol. Without one, only app passwords and tokens are
-    /// checked.
+    /// Checks that the password, token, session or certificate is still valid, apart from the state of its account. With a `protocol`,
+    /// the credential must still be able to log in to that protocol. Without a `protocol`, only app passwords and tokens are checked.
     fn check_credential_source(
         &self,
         credential: &CredentialRef,

@@ -195,11 +195,11 @@ async fn find_deleted(
 /// Bring back a deleted account with its mail, calendars, passwords, rules and groups
 #[derive(Deserialize, JsonSchema)]
 pub struct AccountUndelete {
-    /// The address that it had
+    /// The address that the deleted account had
     address: Arg<EmailAddress>,
-    /// Give it this address, if the old one is in use
+    /// Give the account this address, if its old one is in use
     new_address: Option<Arg<EmailAddress>>,
-    /// Its id, if several had the address (default: the one that was deleted last)
+    /// The account's id, if several deleted accounts had the address (default: the one that was deleted last)
     id: Option<String>,
 }
 
@@ -262,8 +262,8 @@ impl Operation for AccountUndelete {
             let notes = [handover.notes, lost].concat();
             commands.extend(handover.commands);
 
-            // The undelete command comes last, because it removes the record of the mailing lists that the account was on. If the
-            // process is killed between batches, a retry still finds that record.
+            // Undelete the account last, because that removes the record of which mailing lists it was on. If the process is killed
+            // before all these commands are committed, a retry then still finds that record.
             commands.push(Command::UndeleteAccount(UndeleteAccount {
                 tenant,
                 account: id,
@@ -305,9 +305,9 @@ fn check_restorable_at(
 /// Delete for good, now, the deleted accounts that had an address
 #[derive(Deserialize, JsonSchema)]
 pub struct AccountPurge {
-    /// The address that they had
+    /// The address that the deleted accounts had
     address: Arg<EmailAddress>,
-    /// Only the one with this id
+    /// Only the deleted account with this id
     id: Option<String>,
 }
 

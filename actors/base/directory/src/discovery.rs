@@ -11,7 +11,7 @@ use store::{
     record::{directory::Domain, zone::Enforcement},
 };
 
-/// The MTA-STS policy of a domain for which `domain enforce` has not been used. RFC 8461 §3.2
+/// The MTA-STS policy of a domain whose policies the command `domain enforce` has not made strict. RFC 8461 §3.2
 pub fn mta_sts_policy(config: &Config) -> String {
     mta_sts_policy_with(config, Enforcement::default())
 }
@@ -69,8 +69,8 @@ pub fn web_host(config: &Config) -> Option<(&str, u16)> {
     Some((config.server.hostname.as_str(), public.port()))
 }
 
-/// Looks up where a DNS name points. Returns just `host` if all IP addresses of the name are also addresses of `host`, which is as
-/// good as a CNAME record. Otherwise returns the name's IP addresses, if any. `host` ends with a dot, as in a zone file.
+/// Looks up where a DNS name points. If all IP addresses of `name` are also addresses of `host`, that is as good as a CNAME record, and
+/// the result is just `host`. Otherwise the result is the IP addresses of `name`, if any. `host` ends with a dot, as in a zone file.
 ///
 /// # Errors
 /// Fails if DNS does not answer.

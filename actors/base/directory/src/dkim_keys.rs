@@ -149,7 +149,7 @@ impl Operation for DomainKeyAdd {
 pub struct DomainKeyImport {
     /// Name of the domain
     domain: Arg<DomainName>,
-    /// Its selector, which precedes ._domainkey in DNS
+    /// The key's selector, which precedes ._domainkey in DNS
     #[schemars(extend("format" = "name"))]
     selector: Arg<DomainName>,
     /// The private key in PEM, of RSA or Ed25519

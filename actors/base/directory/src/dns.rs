@@ -206,7 +206,7 @@ pub async fn compare(
 
     let (mut rows, reverse_rows) = join(checks, reverse_checks).await;
     for row in reverse_rows.into_iter().flatten() {
-        // Skip duplicates: several mail sources may have the same host name.
+        // Skip duplicate rows: several of the IP addresses from which we send mail may have the same host name.
         if !rows.iter().any(|other| other.line == row.line) {
             rows.push(row);
         }
@@ -238,8 +238,8 @@ fn smart_host_note(domain: &DomainName, config: &Config) -> Option<String> {
     ))
 }
 
-/// Zone file comments about the smart hosts that send only a part of the mail: for certain MX hosts, or as the fallback while this
-/// server is blocked.
+/// Zone file comments about the smart hosts (relay hosts) that send only some of the domain's mail: mail to certain MX hosts, or mail
+/// to a provider that has blocklisted this server.
 fn other_smart_host_notes(domain: &DomainName, config: &Config) -> std::collections::BTreeSet<String> {
     let by_mx = config
         .routes

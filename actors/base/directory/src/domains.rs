@@ -37,7 +37,7 @@ pub struct DomainCatchAll {
     /// An account, an alias, or an address on another server
     #[schemars(extend("format" = "account"))]
     address: Option<Arg<EmailAddress>>,
-    /// Refuse such mail
+    /// Refuse mail for unknown addresses
     #[serde(default)]
     none: bool,
 }

@@ -20,8 +20,8 @@ pub const APP_FORMAT_LEVEL: u32 = 7;
 /// recovery addresses and the rules of a tenant.
 pub const SELF_SERVICE_FORMAT_LEVEL: u32 = 8;
 
-/// The data format version that all nodes must support for access epochs (with which `account secure` invalidates credentials),
-/// remembered devices, and records of who created a link.
+/// The data format version that all nodes must support for three features: revoking all credentials of an account with
+/// `account secure`, remembered devices, and records of who created a link.
 pub const CREDENTIAL_FORMAT_LEVEL: u32 = 10;
 
 /// The data format version that all nodes must support before a tenant can turn off masked addresses or connected accounts.

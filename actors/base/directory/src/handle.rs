@@ -91,14 +91,15 @@ impl Directory {
         Ok(self.snapshot())
     }
 
-    /// Proposes a command and waits until sessions see its changes, like [`crate::commit`], for actors that have no `Node`.
+    /// Commits a store command, and waits until the directory's snapshot includes its changes. This is [`crate::commit`] for actors
+    /// that have no `Node`.
     pub(crate) async fn commit(&self, command: Command) -> Answer {
         let writer = self.writer.lock().upgrade().ok_or(ProposeError::Overloaded)?;
         let (node, keeper) = &*writer;
         let answer = publish(node, Some(keeper), command).await;
 
-        // After the store has rejected the command, wait for the snapshot to catch up, so that the caller sees the conflicting
-        // change. If catching up fails, the caller sees the earlier state.
+        // After the store has rejected the command, wait until the directory's snapshot is up to date, so that the caller sees the
+        // change that caused the rejection. If the wait fails, the caller sees the earlier state.
         if matches!(answer, Err(ProposeError::Rejected(_))) {
             drop(publishing::catch_up(node, keeper).await);
         }
@@ -120,8 +121,8 @@ impl Directory {
         self.api_calls.lock()
     }
 
-    /// Takes the loader's lock, and lets `edit` change a copy of the snapshot on the thread pool. The copy is published if `edit`
-    /// succeeds.
+    /// Lets `edit` change a copy of the directory's snapshot on the thread pool, under the lock that serialises all such changes. The
+    /// copy replaces the current snapshot if `edit` succeeds.
     pub(crate) async fn edit<T: Send + 'static, E: From<StoreError> + Send + 'static>(
         &self,
         node: &Node,

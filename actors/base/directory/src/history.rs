@@ -41,7 +41,8 @@ const MAX_ENTRIES: usize = 100;
 /// Identical logins or other accesses to an account within this many seconds are recorded only once. Some clients log in with every
 /// request, and tokens make many requests at a time.
 const DEDUPLICATION_PERIOD_SECONDS: u64 = 3600;
-/// The most logins that are remembered in memory as already recorded. At this limit all are forgotten, and are recorded again.
+/// The size limit of the in-memory set of logins that were already written to an access history. A full set is cleared, so a repeated
+/// login is then written again.
 const MAX_REMEMBERED_LOGINS: usize = 100_000;
 /// The most attempts to write an account's access history. An attempt fails only if another access was recorded concurrently.
 const MAX_WRITE_ATTEMPTS: usize = MAX_ENTRIES;
@@ -51,8 +52,8 @@ const MAX_WRITE_ATTEMPTS: usize = MAX_ENTRIES;
 pub struct LoginRecorder {
     node: Node,
     hasher: RandomState,
-    /// The number of the current hour (see [`DEDUPLICATION_PERIOD_SECONDS`]), and the hashes of the logins that were already
-    /// recorded in that hour.
+    /// The current hour, counted from the Unix epoch (see [`DEDUPLICATION_PERIOD_SECONDS`]), and the hashes of the logins that were
+    /// already recorded in that hour.
     recorded: Arc<Mutex<(u64, HashSet<u64>)>>,
 }
 

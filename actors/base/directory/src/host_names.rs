@@ -28,8 +28,8 @@ use crate::dns::has_records;
 /// The data format version that all nodes must support before the history of host names is stored.
 const FORMAT_LEVEL: u32 = 10;
 
-/// Builds the initial history of host names, for a store that has none yet. `None` while the cluster has a node that does not know
-/// the table `HOST_NAMES`. That node would report the record as damage, and serve other MTA-STS policies than the rest.
+/// Builds the initial history of host names, for a store that has none yet. `None` while the cluster has a node that does not know the
+/// table `HOST_NAMES`. Such a node would report the record as corrupt, and would serve different MTA-STS policies than the other nodes.
 ///
 /// # Errors
 /// Fails if the store cannot be read.
@@ -56,7 +56,7 @@ pub async fn first_history(
     }))
 }
 
-/// The host names for which the records of a domain were last published.
+/// This server's host names at the time when the DNS records of its domains were last published.
 async fn published_names(server: &AdminContext) -> Result<BTreeSet<DomainName>, Problem> {
     let publications = server
         .read(|store| {
@@ -168,7 +168,7 @@ impl HostNames {
         config
     }
 
-    /// The new host name that the value of an MX, SRV or CNAME record points to. `None` if the record points elsewhere.
+    /// If the value of an MX, SRV or CNAME record points to a host name that this server is changing to, returns that name.
     #[must_use]
     pub fn new_target(&self, kind: &str, value: &str) -> Option<&DomainName> {
         if !matches!(kind, "MX" | "SRV" | "CNAME") {

@@ -159,7 +159,7 @@ async fn run_loader(Args { node, directory }: Args) {
         });
         match step.await {
             Ok(Ok(true)) => continue,
-            // No tenant could be read. There is nothing to log, because the store reports its own outages.
+            // No tenant's records could be read. Nothing is logged here, because the store reports its own outages.
             Ok(_) => {}
             Err(error) => tracing::error!(target: "angarium::directory", %error, "cannot load the directory"),
         }
@@ -174,7 +174,7 @@ async fn forward_changes(
     mut requests: mpsc::UnboundedReceiver<Reply<()>>,
     keeper: Address<Msg>,
 ) -> Result<(), ActorError> {
-    // Wait until the actor has started. Messages that were sent before that would be lost.
+    // Wait until the directory actor has started, because changes that are forwarded to it earlier would be lost.
     let _ = keeper.call(START_LIMIT, Msg::Publish).await;
     loop {
         tokio::select! {

@@ -135,7 +135,7 @@ impl KnownList {
         ))
     }
 
-    /// The URL of one of the list's web pages. `None` if no web listener with TLS is reachable from outside.
+    /// The URL of one of the mailing list's web pages. `None` if no web listener with TLS is reachable from outside.
     pub fn link(&self, config: &Config, page: &str) -> Option<String> {
         let (host, port) = web_host(config)?;
         let host = host.to_owned();
@@ -239,8 +239,9 @@ impl ListPost<'_> {
     /// confirmed.
     fn authenticated_author(&self, directory: &DirectorySnapshot) -> Option<EmailAddress> {
         let author = self.header.author()?;
-        // The return path can authenticate the author only if the message has recorded check results. A message that a Sieve script
-        // has redirected has none: its return path still counts as verified, but the script may have edited From.
+        // Trust the envelope sender as proof of the From address only if SPF and DKIM results were recorded for this message. A message
+        // that a Sieve script has redirected has none: its envelope sender still counts as verified, but the script may have edited
+        // From.
         let is_sender = !self.screening.fields.is_empty()
             && matches!(self.sender, ReversePath::Address(return_path) if return_path.lookup_key() == author.lookup_key());
         let is_proven = match self.login {

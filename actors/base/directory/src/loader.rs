@@ -24,12 +24,13 @@ use crate::{DirectorySnapshot, snapshot::pages::TenantCursor};
 
 const RECORDS_PER_STEP: usize = if cfg!(test) { 3 } else { 4096 };
 
-/// The fixed cost of switching to a tenant during a loading step, counted as this many records against the step's budget.
+/// The directory is loaded in steps, each with a budget of records. Each tenant that a step reads is charged this many records on top
+/// of its own, for the fixed cost of a query.
 const TENANT_COST_IN_RECORDS: usize = 64;
 
-/// The least number of loading steps (batches of records) before the snapshot is first published, so that a small directory is
-/// never seen incomplete. At startup, loading also goes on for at least [`STARTUP_LOADING_TIME`]. Loading ends sooner if the directory
-/// is complete.
+/// At least this many batches of records are loaded before sessions get the first snapshot of the directory, so that a small directory
+/// is never seen incomplete. At startup, loading also goes on for at least [`STARTUP_LOADING_TIME`]. Both minimums end early if the
+/// directory is complete.
 const MIN_STEPS_BEFORE_PUBLISHING: usize = 2;
 const STARTUP_LOADING_TIME: Duration = Duration::from_secs(3);
 
@@ -40,8 +41,8 @@ pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// loader keeps retrying.
 const MAX_CONSECUTIVE_FAILURES: u32 = 15;
 
-/// The most on-demand lookups of records that may wait for the loader's lock at once, and so run between two loading steps. Without
-/// a limit, a flood of addresses would keep the directory from loading.
+/// While the directory loads in batches, at most this many requests for single records may wait to be served between two batches.
+/// Without a limit, lookups of a flood of addresses would keep the directory from loading.
 const MAX_WAITING_LOOKUPS: usize = 128;
 
 /// The lock and the signals that are shared by all tasks that replace the snapshot.
@@ -49,8 +50,8 @@ pub(crate) struct Loader {
     pub(crate) backlog: Arc<Mutex<LoadingBacklog>>,
     pub(crate) lookups: Semaphore,
     pub(crate) has_work: Notify,
-    /// The tenants that keep failing to load: a copy of [`LoadingBacklog::failing_tenants`], for callers that must not wait for the
-    /// lock on the backlog.
+    /// The tenants whose records keep failing to load. This is a copy of [`LoadingBacklog::failing_tenants`] that can be read without
+    /// waiting for a loading step to release its lock.
     pub(crate) failing_tenants: parking_lot::Mutex<HashSet<TenantId>>,
 }
 
@@ -100,8 +101,8 @@ impl LoadingBacklog {
         config: &Config,
     ) -> Result<(), StoreError> {
         let started = Instant::now();
-        // Spend extra time on loading before the snapshot is published only at startup. A running node already has records to serve
-        // from, and changes are waiting for the loader's lock.
+        // Only at startup is it worth loading for a while before sessions get the new snapshot of the directory. A running node already
+        // has records to serve from, and a long load would hold up the changes that wait to be applied.
         let time = if snapshot.tenants().is_empty() {
             STARTUP_LOADING_TIME
         } else {
@@ -126,7 +127,8 @@ impl LoadingBacklog {
     pub(crate) fn step(&mut self, store: &Store, snapshot: &mut DirectorySnapshot) -> bool {
         self.failed_at.retain(|_, at| at.elapsed() < RETRY_PAUSE);
 
-        // Work on copies, so that the cursors and the snapshot stay unchanged if the database fails during this step.
+        // Work on copies of the loading positions and of the directory's snapshot, so that the originals stay unchanged if the database
+        // fails during this batch.
         let view = store.snapshot();
         let mut cursors = self.cursors.clone();
         let mut next = snapshot.clone();
@@ -184,8 +186,9 @@ impl LoadingBacklog {
         failing_tenants.map(|(tenant, _)| *tenant).collect()
     }
 
-    /// Re-reads changed records. If a tenant's shard is down, its changes are postponed and the tenant becomes incomplete, so that
-    /// the changes of other tenants are not held up. After an error the snapshot must be discarded. Does blocking I/O.
+    /// Re-reads changed records. If a tenant's database (shard) is down, its changes are postponed and the tenant is marked as not
+    /// fully loaded, so that the changes of other tenants are not held up. After an error the snapshot must be discarded. Does blocking
+    /// I/O.
     pub(crate) fn apply(
         &mut self,
         store: &Store,
@@ -220,7 +223,8 @@ impl LoadingBacklog {
             self.cursors.push_back(TenantCursor::at_end(tenant));
         }
         snapshot.mark_incomplete(tenant);
-        // Insert a new domain at once. Otherwise its mail would be refused as relaying until the change is read.
+        // Add a new domain to the directory at once, even if the rest of the change has to wait. Otherwise mail for the domain would be
+        // refused as a relay attempt in the meantime.
         if let Change::Domain(_, name) = &change
             && snapshot.tenant_of_domain(name).is_none()
         {

@@ -1,7 +1,7 @@
 //! The operations on additional login names, such as `web7_carol`. Such a name logs in to an account, but receives no mail.
 //!
 //! A name has one record for the whole server, so two tenants cannot both get the name. The record stays while its account can be
-//! undeleted, but another account may take the name in that time. The sweeper removes the record once the account is permanently
+//! undeleted, but another account may take the name in that time. A periodic cleanup removes the record once the account is permanently
 //! deleted.
 
 use message::{DomainName, EmailAddress};
@@ -57,7 +57,7 @@ pub struct LoginNameAdd {
     /// Address of the account
     #[schemars(extend("format" = "account"))]
     address: Arg<EmailAddress>,
-    /// Such as web7_carol, or an address in a former domain
+    /// The login name, such as web7_carol, or an address in a former domain
     name: Arg<AdditionalName>,
 }
 

@@ -69,7 +69,7 @@ pub fn of_account(view: &View, tenant: TenantId, account: AccountId) -> Result<V
     Ok(masks)
 }
 
-/// Extracts the host name from a masked address's site, which is a domain or a URL.
+/// The host name of the web site that a masked (disposable) address was made for. `site` is a domain or a URL.
 fn site_host(site: &str) -> Option<DomainName> {
     let rest = site.split_once("://").map_or(site, |(_, rest)| rest);
     let host = rest.split(['/', ':', '?', '#']).next()?;

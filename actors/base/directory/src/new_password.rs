@@ -101,7 +101,8 @@ impl GivenPassword {
         };
 
         match self {
-            // If the current hash is imported, report a difference even for the same password, so that the hash gets replaced.
+            // Compare only with a hash that this server has made. A hash that was imported from other software counts as different even
+            // for the same password, so that it gets replaced.
             Self::Clear(password) if !current.is_imported() => {
                 let prepared = auth::saslprep::for_hash(password.clone());
                 let verifying = pin!(supervision::blocking(move || current.verify(&prepared)));

@@ -52,7 +52,7 @@ pub async fn find_domain(
     found.ok_or_else(|| Problem::not_found(format!("{name} is not a local domain")))
 }
 
-/// Proposes a command, and waits until sessions see its changes.
+/// Commits a store command, and waits until the directory's snapshot, which sessions read, includes its changes.
 ///
 /// # Errors
 /// Fails if the store rejects the command or cannot be written.

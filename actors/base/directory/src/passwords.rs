@@ -139,12 +139,12 @@ pub struct AppPasswordAdd {
     address: Arg<EmailAddress>,
     /// Name of the password, such as telephone
     name: String,
-    /// Protocols that accept it; all unless given, may be repeated
+    /// Protocols that accept the app password; all unless given, may be repeated
     #[serde(default)]
     protocol: Vec<AppPasswordProtocol>,
-    /// How long it is valid, such as 90d; without end unless given
+    /// How long the app password is valid, such as 90d; without end unless given
     expires: Option<Arg<Duration>>,
-    /// The only networks from which it works, such as 127.0.0.0/8,::1; all unless given
+    /// The only networks from which the app password works, such as 127.0.0.0/8,::1; all unless given
     password_networks: Option<Arg<Networks>>,
     #[serde(flatten)]
     restriction: RestrictionOptions,
@@ -168,8 +168,8 @@ impl Operation for AppPasswordAdd {
         let account = find(context, &self.address).await?;
         let tenant = account.tenant;
         let id = account.id;
-        // The owner notices a changed password, but not an added app password. So the help desk must not add one, or it could read
-        // the mail unnoticed.
+        // Help desk staff must not add an app password to somebody else's account. Unlike a password reset, the owner would not notice
+        // it, so they could read the mail in secret.
         if call.caller.account != Some((tenant, id)) && !call.caller.scopes.has(Scope::AccountsWrite) {
             return Err(Problem::not_allowed(
                 "an app password for another account needs the scope accounts:write",
@@ -207,8 +207,8 @@ impl Operation for AppPasswordAdd {
         let work = async move {
             let password = AppPassword::generate(rand::random());
             let created = work_context.clock.timestamp();
-            // A restricted app password is stored with an empty list of protocols; its real protocols are in the separate
-            // restriction record. So the password grants nothing if that record is lost or ignored.
+            // A restricted app password is stored with an empty list of protocols; its real protocols are in the separate restriction
+            // record. So if that record is lost, or a node ignores it, the password grants nothing instead of everything.
             let fully_opened = match &restriction {
                 Some(_) => Some(Vec::new()),
                 None if protocols.is_empty() => None,

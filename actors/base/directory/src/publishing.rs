@@ -22,7 +22,8 @@ pub enum Msg {
     CatchUp(Reply<()>),
 }
 
-/// Proposes a command, and waits until sessions see its changes. This is [`crate::commit`] for callers outside an operation.
+/// Commits a store command, and waits until the directory's snapshot, which sessions read, includes its changes. This is
+/// [`crate::commit`] for callers outside an operation.
 ///
 /// # Errors
 /// Fails if the store rejects the command or cannot be written.
@@ -58,7 +59,7 @@ pub(crate) async fn catch_up(node: &Node, keeper: &Address<Msg>) -> Result<(), P
     published.map_err(|_| Problem::unavailable("the directory of this node is not up to date"))
 }
 
-/// Sends the directory changes in one item of the store's change feed to the directory actor.
+/// Takes one event of the store's change feed, and sends those of its changes that affect the directory to the directory actor.
 pub(crate) fn send_changes(keeper: &Address<Msg>, feed: Feed) {
     let message = match feed {
         Feed::Committed(group) => {

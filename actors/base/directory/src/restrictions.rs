@@ -132,8 +132,8 @@ impl RestrictionEdit {
             StoredRestrictions::Nothing | StoredRestrictions::Damaged => AccountRestrictions::default(),
         };
 
-        // Drop the allowed networks of app passwords that were removed. That is safe because a password and its networks are
-        // committed together, so this store view has either both or neither.
+        // Drop the allowed networks of app passwords that were removed. That is safe because a password and its networks are committed
+        // together, so this snapshot of the store has either both or neither.
         let record = directory::account(view, tenant, account)?;
         let record = record.ok_or_else(|| Problem::not_found("the account has just been deleted"))?;
         let existing = Vec::from_iter(

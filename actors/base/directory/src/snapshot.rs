@@ -91,10 +91,9 @@ pub struct DirectorySnapshot {
     turned_off_by_tier: Arc<HashMap<String, Vec<SelfService>>>,
     /// The tenants that are not completely loaded yet, each with the records that were already read on demand.
     incomplete: HashTrieMapSync<TenantId, HashTrieSetSync<incomplete::Lookup>>,
-    /// The incomplete tenants that were fully loaded before, and lack only some recent changes.
+    /// The tenants that were fully loaded once, but have missed recent changes and are being read again.
     refreshing: HashTrieSetSync<TenantId>,
-    /// How many records or parts of the directory could not be read. While this is not zero, an address that is not found may still
-    /// exist.
+    /// How many records, or groups of records, could not be read. While this is not zero, an address that is not found may still exist.
     unreadable: usize,
     /// Domains whose mail is accepted because of a route in the configuration. The value is `true` if the mail is discarded, and
     /// `false` if it is relayed.
@@ -108,8 +107,8 @@ pub struct DirectorySnapshot {
     allows_any_sender: bool,
     /// Whether `smtp.check_local_senders` is off, so that Unix users may send from any address of their tenant.
     allows_any_local_sender: bool,
-    /// The normalised addresses of the accounts that may send from any address, because a relay with the setting `any_sender` uses
-    /// them.
+    /// The normalised addresses of the accounts that may send from any address, because a trusted network (a relay) with the setting
+    /// `any_sender` submits its mail as one of these accounts.
     unchecked_senders: Arc<[String]>,
     /// The host name of this server. Mail for the postmaster at this name is accepted, too.
     hostname: Option<DomainName>,
@@ -200,7 +199,7 @@ pub struct KnownList {
 }
 
 impl DirectorySnapshot {
-    /// The cache cell for the DKIM keys of a local domain. `None` if the domain is not local.
+    /// The cache of a local domain's DKIM keys, which is filled at their first use. `None` if the domain is not local.
     pub(super) fn key_cell(&self, domain: &DomainName) -> Option<KeyCell> {
         self.domains.get(domain).map(|domain| Arc::clone(&domain.keys))
     }
@@ -340,7 +339,7 @@ impl DirectorySnapshot {
         self.accounts.get(&account).map(|account| &account.credentials)
     }
 
-    /// A number that changes with every change of the account, even with a suspension that has been lifted again.
+    /// A number that changes with every change of the account, even if the change was undone since, like a suspension that was lifted.
     pub(crate) fn revision(&self, account: AccountId) -> Option<u64> {
         self.accounts.get(&account).map(|account| account.revision)
     }
@@ -400,8 +399,8 @@ impl DirectorySnapshot {
         })
     }
 
-    /// The signer for the tokens of a mailing list. Its secret key is also used for fake SCRAM verifiers and rewritten return
-    /// paths, which is safe because the three kinds of signed text begin differently.
+    /// The signer of a mailing list's tokens, such as those in unsubscribe links. Its secret key is also used for fake SCRAM verifiers
+    /// and rewritten return paths, which is safe because the three kinds of signed text begin differently.
     pub fn list_signer(&self, list: &KnownList) -> Result<ListSigner, Problem> {
         let key = self.decoy_key.as_ref();
         let key = key.ok_or_else(|| Problem::unavailable("the key for tokens of lists cannot be read"))?;

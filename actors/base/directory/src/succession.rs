@@ -154,8 +154,8 @@ impl Handover {
         read.await
     }
 
-    /// Builds one batch with the handover's commands, followed by `commands`. Handover commands that do not fit into that batch are
-    /// committed now.
+    /// Builds one atomic batch: the commands that remove the former owner's aliases, catch-alls and send-as rights, followed by
+    /// `commands`. Removals that do not fit into that batch are committed now.
     ///
     /// # Errors
     /// Fails if the store cannot be written.
@@ -164,8 +164,8 @@ impl Handover {
         context: &AdminContext,
         mut commands: Vec<Command>,
     ) -> Result<Command, Problem> {
-        // If `commands` contains a rename of an account, that rename was planned without the alias changes in `self`, which run
-        // first. Adjust the rename to the alias targets that remain after those changes.
+        // If `commands` renames an account, the rename was planned with the aliases as they are now. But the alias changes in `self`
+        // run first, so adjust the rename to the targets that the aliases will have by then.
         for command in &mut commands {
             if let Command::RenameAccount(rename) = command {
                 for alias in &mut rename.aliases {
@@ -392,8 +392,8 @@ impl Handover {
         Ok(())
     }
 
-    /// Adds a warning for the administrator that names the aliases and groups which will still lead to an address. They may have
-    /// been set up for the new holder.
+    /// Adds a warning for the administrator that names the aliases and groups which will still lead to an address. They are not
+    /// removed, because they may have been set up for the address's new owner.
     fn note_remaining_aliases(&mut self, snapshot: &DirectorySnapshot, address: &EmailAddress) {
         let mut remaining = snapshot.aliases_and_groups_leading_to(address);
         remaining.retain(|key| self.new_targets(key).is_none());

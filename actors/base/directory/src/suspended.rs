@@ -94,13 +94,14 @@ pub async fn nodes_behind(context: &AdminContext) -> Vec<String> {
 }
 
 async fn end_connections_here(context: AdminContext, directory: Directory, account: AccountId) -> usize {
-    // Wait for this node's directory to have the latest changes before closing connections, or a client could log in again with the
-    // old password. A failure is ignored, because a node that cannot catch up ends all its sessions.
+    // Wait until this node's directory has the latest changes, or a disconnected client could log in again with the old password. A
+    // failure of the wait is ignored, because a node that cannot get the changes ends all its sessions anyway.
     drop(directory.catch_up().await);
     end_those_of(&context, &|other| other == account).await
 }
 
-/// Registers the cluster services through which other nodes count and end this node's connections, and make this node catch up.
+/// Registers the cluster services through which other nodes count and end this node's connections, and make this node's directory catch
+/// up with the latest changes.
 pub fn serve(context: &AdminContext, directory: &Directory) {
     let own_context = context.clone();
     let own_directory = directory.clone();
@@ -123,7 +124,8 @@ pub fn serve(context: &AdminContext, directory: &Directory) {
     context.serve(END_SUSPENDED_SERVICE, move |()| {
         let (context, directory) = shared.clone();
         async move {
-            // A failure to catch up is ignored, because such a node ends all its sessions anyway.
+            // Wait for the latest changes of the directory. A failure is ignored, because a node that cannot get them ends all its
+            // sessions anyway.
             drop(directory.catch_up().await);
             end_those_of(&context, &|account| {
                 let snapshot = directory.snapshot();

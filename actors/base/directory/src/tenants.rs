@@ -89,7 +89,8 @@ fn unknown_tenant(name: &str) -> Problem {
 /// # Errors
 /// Fails if there is no such tenant, or the store cannot be read.
 pub fn listed(view: &View, only: Option<&str>) -> Result<Vec<(TenantId, Option<String>)>, Problem> {
-    // Listing all tenants fails while any shard is down. A tenant that was asked for by name can still be found directly.
+    // Listing all tenants fails while any of the databases (shards) is down. A tenant that was asked for by name can still be found
+    // directly.
     let tenants = directory::tenants(view);
     if let (Err(store::engine::StoreError::Unavailable(_)), Some(name)) = (&tenants, only) {
         let (id, tenant) = directory::find_tenant(view, name)?.ok_or_else(|| unknown_tenant(name))?;

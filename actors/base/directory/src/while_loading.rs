@@ -17,7 +17,8 @@ pub const LOADING_LIMIT: Duration = Duration::from_secs(50);
 /// Timeout for reading a few records on demand while the directory loads. After the timeout, the client gets a temporary error.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often a waiting caller checks the progress of loading. It must poll, because nothing announces that a shard has gone down.
+/// How often a waiting caller checks the progress of loading. It must poll, because nothing announces that a tenant's database has gone
+/// down.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Directory {
@@ -144,9 +145,8 @@ impl Directory {
                 .is_some_and(|tenant| self.is_cut_off(tenant))
     }
 
-    /// Whether any tenant is not loaded although its shard is up. Work that covers all tenants waits while this is true. Such work
-    /// need not wait for a shard that is down, whose tenants can be neither read nor changed, nor for a tenant whose reads keep
-    /// failing.
+    /// Whether the directory is still loading the records of any tenant. Work that covers all tenants waits while this is true. A
+    /// tenant does not count if its database is down, because it can then be neither read nor changed, or if its reads keep failing.
     pub fn is_loading(&self) -> bool {
         let snapshot = self.snapshot();
         if snapshot.is_complete() {
@@ -214,7 +214,7 @@ impl Directory {
         self.look_up_login(name).await
     }
 
-    /// The service through which the command `status` shows the progress of loading.
+    /// The callback through which the command `status` shows how much of the directory is loaded.
     pub fn progress_service(&self) -> DirectoryProgress {
         let directory = self.clone();
         DirectoryProgress(Box::new(move || directory.progress()))

@@ -63,7 +63,8 @@ impl LogHolds {
         self.own.insert(receiver, hold);
     }
 
-    /// Notes that the receiver has the whole copy, and gives it time to start.
+    /// Records that the node `receiver` has got its whole copy of the store. The log entries that follow the copy are kept for
+    /// `START_LIMIT` longer, so that the node can install the copy, start and report.
     pub(crate) fn end_copy(&mut self, receiver: NodeId, now: Instant) {
         if let Some(hold) = self.own.get_mut(&receiver) {
             hold.until = now + START_LIMIT;

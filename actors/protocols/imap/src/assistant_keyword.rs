@@ -1,5 +1,5 @@
-//! Protects the keyword `$assistant`, with which the web app marks a draft as written by an assistant. A restricted login can
-//! neither set nor remove it.
+//! Protects the keyword `$assistant`, with which the web app marks a draft as written by an assistant. A client that has logged in with
+//! a restricted credential can neither set nor remove it.
 
 use imap::{ImapError, NumberSet, Result, view::MailboxView};
 use mailbox::restricted::{has_assistant_keyword, without_assistant_keyword};

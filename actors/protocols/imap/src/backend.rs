@@ -55,7 +55,7 @@ use crate::{
     own_seen::OwnSeenView,
 };
 
-/// The settings and services that all IMAP sessions of one listener share.
+/// The settings, caches and handles that all IMAP sessions of one listener share.
 pub struct Parts {
     /// The listener's limits, timeouts and SASL mechanisms.
     pub settings: SessionSettings<ImapSettings>,
@@ -63,7 +63,7 @@ pub struct Parts {
     pub node: Node,
     /// The directory of accounts, the check of credentials, and the rate limits.
     pub logins: Logins,
-    /// The cache of in-memory mailbox views, which all sessions share.
+    /// The cache of mailboxes' in-memory message lists (views), which all sessions share.
     pub views: Arc<ViewCache>,
     /// The full-text index, for SEARCH.
     pub index: SearchIndex,

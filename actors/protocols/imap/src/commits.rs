@@ -28,19 +28,19 @@ use store::{
 
 use crate::errors::{blob_error, commit_error};
 
-/// A command that touches more messages than this reads them ahead, so that the store's committer thread does not wait for the
-/// disk.
+/// A command that touches more messages than this reads their records into the cache first, so that the store's single writing thread
+/// does not wait for the disk.
 const MAX_MESSAGES_WITHOUT_READ_AHEAD: usize = 4;
 
-/// The ids of the store commands that the current turn (the session's handling of one input) has proposed. This journal belongs
-/// to the connection, so it survives a crash of the session actor.
+/// The ids of the store commands that the session has submitted while handling its current input. This list belongs to the connection,
+/// so it survives a crash of the session actor.
 #[derive(Clone, Default)]
 pub(crate) struct TurnJournal(Arc<Mutex<ProposedCommands>>);
 
 #[derive(Default)]
 struct ProposedCommands {
-    /// The number of times that the session actor has started. A killed actor's turn may still be running on the thread pool; its
-    /// outdated generation stops it from proposing further commands.
+    /// The number of times that the session actor has started. Work of a killed actor may still be running on the thread pool. It sees
+    /// that this number has changed, and submits no further store commands.
     generation: u32,
     ids: VecDeque<CommandId>,
     /// The UIDs of the messages in the current COPY or MOVE. If the command is run again after a crash of the session, it needs
@@ -103,9 +103,9 @@ impl Commits {
         Ok(proposed)
     }
 
-    /// Commits a store command, and returns its outcome. `messages` is the number of messages that the command reads. While the
-    /// session repeats an input after a crash, nothing is proposed: the outcome of the next command that was proposed before the
-    /// crash is looked up instead.
+    /// Commits a store command, and returns its outcome. `messages` is the number of messages that the command reads. If the session is
+    /// repeating an input after a crash, nothing is committed again: this returns the outcome of the corresponding command from before
+    /// the crash.
     pub(crate) async fn commit(&mut self, command: Command, messages: usize) -> Result<Outcome> {
         let store = &self.node.store;
         if let Some(lost) = &mut self.lost {
@@ -120,7 +120,8 @@ impl Commits {
             store.read_ahead(&proposal);
         }
 
-        // Record the id and propose under one lock, so that a restarted actor knows every command that may have been committed.
+        // Record the command's id and submit the command under one lock, so that after a restart the session knows every command that
+        // may have been committed.
         let answer = {
             let mut proposed = self.lock_journal()?;
             proposed.ids.push_back(proposal.id);
@@ -160,8 +161,8 @@ impl Commits {
             return Err(blob_error(BlobError::Full));
         }
 
-        // Only the first message of an APPEND may go straight to the bucket, because a store command can carry at most one upload of
-        // that kind.
+        // Only the first message of an APPEND may be uploaded straight to the S3 bucket, because a store command can refer to at most
+        // one such upload.
         let mut upload = if self.uploaded.is_empty() {
             Upload::direct(&self.node, tenant)
         } else {
@@ -187,8 +188,8 @@ impl Commits {
         }
     }
 
-    /// Joins a single uploaded message to its thread in the account. This is skipped for several messages at once, which indicate
-    /// a migration that must not be slowed.
+    /// Assigns the uploaded message to the thread of related messages in the account. This is skipped if several messages were uploaded
+    /// at once, which suggests a migration that must not be slowed down.
     pub(crate) async fn join_thread(&mut self, key: MailboxKey) {
         self.finish_upload();
         if let [message] = &mut *self.uploaded {
@@ -263,8 +264,8 @@ impl Commits {
     /// Builds the store command for APPEND or REPLACE. If the login's credential is restricted, REPLACE never removes the old
     /// message permanently, so that the owner can restore it.
     fn import_command(&self, import: ImportMessages, access: &Access) -> Result<Command> {
-        // Skip the checks of REPLACE if the command is being run again after a crash of the session: nothing is proposed then,
-        // and the replaced message may already be gone.
+        // Skip the checks of REPLACE if the command is being run again after a crash of the session: nothing is written then, and the
+        // replaced message may already be gone.
         let Some((from, uid)) = import.replace.filter(|_| self.lost.is_none()) else {
             return Ok(Command::ImportMessages(import));
         };
@@ -298,8 +299,8 @@ impl Commits {
             return Box::pin(self.copy_or_move_in_batches(&job, CopyMessages { uids, ..copy })).await;
         }
 
-        // Normally the messages fit into one store command here. They need several only in a cluster that is not fully upgraded,
-        // and so cannot run a large copy as a `BulkJob`.
+        // Copy in batches of one store command each. Normally there is only one batch, because a larger copy runs as a `BulkJob`. There
+        // are several only in a cluster whose nodes are too old for such jobs.
         let mut copied = CopiedUids::default();
         let result = self.copy_batches(&copy, &uids, &mut copied).await;
         if result.is_err() && !copy.remove {

@@ -1,4 +1,4 @@
-//! The empty INBOX that a restricted login sees if its restriction hides the real INBOX.
+//! The empty INBOX that a client sees if it has logged in with a restricted credential that hides the real INBOX.
 //!
 //! Many clients select INBOX right after the login, and give up if that fails. This stand-in is not stored, is the same for every
 //! account, and accepts no messages. So it neither shows nor changes anything in the real INBOX.

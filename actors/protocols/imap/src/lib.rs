@@ -1,5 +1,6 @@
-//! IMAP sessions. An [`ImapSession`] runs the turns of an [`ImapServer`] on the thread pool. `backend.rs` gives it the store:
-//! `commits.rs` changes messages, and the crate [`mailbox`] has their content, the views that sessions share, and the watchers.
+//! IMAP sessions. An [`ImapSession`] passes each input to an [`ImapServer`], on the thread pool. `backend.rs` connects that server to
+//! the store, and `commits.rs` changes messages. The crate [`mailbox`] has the messages' content, the in-memory message lists that
+//! sessions share, and the notifications of changes.
 //!
 //! If a session crashes, the current command gets `NO [SERVERBUG]`, except an APPEND, COPY or MOVE that was committed. A message
 //! that is being sent continues at the same byte, and IDLE goes on.
@@ -141,7 +142,7 @@ impl Session for ImapSession {
         if let Some(account) = state.server.user() {
             backend.set_user(account);
 
-            // The session was restarted, and must watch its mailbox again.
+            // The session was restarted after a crash. Wake it, so that it subscribes to its mailbox's changes again.
             connection.wake_by_ref();
         }
 

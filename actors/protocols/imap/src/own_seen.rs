@@ -1,4 +1,4 @@
-//! The view of a shared mailbox for a reader who has a personal `\Seen` flag there.
+//! The message list of a shared mailbox for a reader who has personal `\Seen` flags there.
 
 use std::sync::Arc;
 
@@ -7,13 +7,14 @@ use mailbox::content::unavailable;
 use message::{AccountId, mailbox::DocumentId};
 use store::{key::mailbox::MailboxKey, read::people::own_seen, store::Store};
 
-/// Caches the last view with the reader's personal `\Seen` flags. The cached view is valid until the mailbox's MODSEQ changes.
+/// Caches a shared mailbox's message list with one reader's personal `\Seen` flags. The cached list is valid until the mailbox's MODSEQ
+/// changes.
 #[derive(Default)]
 pub(crate) struct OwnSeenView(Option<(MailboxKey, Arc<MailboxView>)>);
 
 impl OwnSeenView {
-    /// Returns the view of a shared mailbox with the reader's personal `\Seen` flags in place of the common ones. The personal
-    /// flags are read after the shared view, so they are never older than that view. Blocks on store reads.
+    /// Returns the message list (view) of a shared mailbox with the reader's personal `\Seen` flags in place of the common ones. The
+    /// personal flags are read after the shared view, so they are never older than that view. Blocks on store reads.
     pub(crate) fn view(
         &mut self,
         store: &Store,

@@ -110,7 +110,7 @@ async fn begin(
     run_to_next_literal(cx, args, Box::new(appending), NextAppendElement::Message).await
 }
 
-/// Uploads a piece of a message literal. A failure is remembered, and reported after the literal.
+/// Passes the next received bytes of an APPEND literal to the backend. A failure is remembered, and reported after the literal.
 pub(crate) async fn receive(cx: &mut CommandContext<'_>, bytes: &[u8]) {
     let Expecting::RestOfAppend(mut appending) = std::mem::take(&mut cx.session.expecting) else {
         return;
@@ -121,7 +121,7 @@ pub(crate) async fn receive(cx: &mut CommandContext<'_>, bytes: &[u8]) {
     cx.session.expecting = Expecting::RestOfAppend(appending);
 }
 
-/// Handles the line after a literal: another part, another message, or the end.
+/// Handles the rest of an APPEND line after a literal: another CATENATE part, another message, or the end of the command.
 pub(crate) async fn after_literal(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
@@ -136,7 +136,7 @@ pub(crate) async fn after_literal(
     run_to_next_literal(cx, args, appending, NextAppendElement::AfterPart).await
 }
 
-/// Runs the command up to its next literal, or to its end.
+/// Parses and runs an APPEND or REPLACE command up to its next literal, or to its end.
 async fn run_to_next_literal(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
@@ -278,8 +278,8 @@ async fn catenate(
 /// Repairs the line ends in the next bytes of the message, and passes those bytes to the backend. `None` marks the end of the
 /// message.
 async fn upload(cx: &mut CommandContext<'_>, appending: &Appending, bytes: Option<&[u8]>) -> Result<()> {
-    // If this input is repeated after a crash of the session, the filter for line ends has already seen these bytes, so skip
-    // them. The message is either committed or lost, and the backend knows which.
+    // After a crash, the session is given these bytes a second time. Skip them, because the filter that repairs line ends has already
+    // seen them. The message was either committed or lost by then, and the backend knows which.
     if cx.session.has_crashed {
         return Ok(());
     }

@@ -45,7 +45,7 @@ pub(super) async fn authenticate(cx: &mut CommandContext<'_>, args: &mut Parser<
     run_login_step(cx, request.map_err(sasl_line_error)?).await
 }
 
-/// Handles the response to a challenge.
+/// Handles the client's response to a SASL challenge.
 pub(crate) async fn respond(cx: &mut CommandContext<'_>, line: &[u8]) -> Completion {
     if cx.session.has_crashed {
         return Err(ImapError::Crashed);

@@ -18,7 +18,8 @@ pub(super) async fn rename(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -
 
     let (owner, from) = namespace.locate(&old)?;
 
-    // The owner's rename needs no existing mailbox, so that a level of the hierarchy that only has children can be renamed too.
+    // Look the mailbox up only if it belongs to another user. The owner may also rename a name that is not a mailbox itself, but only
+    // the parent of some.
     if owner != namespace.user {
         namespace.find(&old, Rights::DELETE_MAILBOX)?;
     }

@@ -1,4 +1,5 @@
-//! Which commands a [restricted](crate::backend::Backend::is_restricted) login may use.
+//! Which commands may be used after a login with a [restricted](crate::backend::Backend::is_restricted) credential, which opens only a
+//! part of the account.
 //!
 //! A command that is not listed here is refused before its arguments are read, so the refusal tells nothing about a mailbox.
 //! List a new command only if it finds mailboxes, rights and facts about the account through [`Namespace`](crate::namespace::Namespace).
@@ -46,7 +47,8 @@ const ABOUT_MESSAGES: [&str; 13] = [
     "THREAD", "UNSELECT",
 ];
 
-/// Refuses a command that the login may not use. `name` is in upper case, and without the prefix UID.
+/// Refuses a command that is not allowed after a login with a restricted credential. `name` is in upper case, and without the prefix
+/// UID.
 pub(super) fn check(cx: &CommandContext<'_>, name: &str) -> Result<()> {
     if cx.session.user.is_none() || !cx.backend.is_restricted() {
         return Ok(());

@@ -51,8 +51,9 @@ pub(super) async fn store(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) ->
     let mut items = cx.flag_items(cx.by_uid);
     let selected = cx.session.require_selected()?;
     if is_silent {
-        // Even with .SILENT, the client must learn of flags that it cannot predict because another session has changed them too.
-        // So only messages with the expected flags count as known, and the others are reported at the end of the command.
+        // Even with .SILENT, the client must be told a message's flags if another session has changed them too. So a message counts as
+        // known to the client only if it has exactly the flags that this STORE predicts. The others are reported at the end of the
+        // command.
         let is_expected = |old: &&MessageRow| {
             let expected = apply_change(&before.flags(old), &change);
             old.modseq <= selected.modseq

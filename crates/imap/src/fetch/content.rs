@@ -1,4 +1,5 @@
-//! Reads the summary and the sections of one message, each only when it is needed.
+//! Reads the sections of one message, and its summary (the stored ENVELOPE, BODYSTRUCTURE and main header fields), each only when
+//! needed.
 
 use std::{ops::Range, sync::Arc};
 
@@ -32,7 +33,8 @@ pub struct OpenMessage {
 }
 
 impl OpenMessage {
-    /// Prepares to read a message, without opening it yet. `summary` is its stored summary, if the caller has already read that.
+    /// Prepares to read a message, without opening it yet. `summary` is its stored ENVELOPE, BODYSTRUCTURE and main header fields, if
+    /// the caller has already read them.
     pub fn new(mailbox: MailboxRef, row: &MessageRow, summary: Option<Bytes>) -> Self {
         Self {
             mailbox,
@@ -202,7 +204,8 @@ impl SectionReader {
             replace_nul(out.split_at_mut(start).1);
         }
 
-        // Cut the new bytes to the wanted range, and shift that range past them.
+        // Keep only those of the newly decoded bytes that are in the range the client asked for. Then make that range relative to the
+        // bytes still to come.
         let decoded = (out.len() - start) as u64;
         out.truncate(start + self.wanted.end.min(decoded) as usize);
         out.drain(start..start + self.wanted.start.min(decoded) as usize);

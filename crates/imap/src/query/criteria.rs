@@ -205,8 +205,8 @@ impl Criteria {
     }
 }
 
-/// Converts a set of messages into ranges of UIDs, which may also include UIDs without a message. The exact UIDs could need far
-/// more ranges than the command itself has.
+/// Converts a command's sequence set into ranges that cover the UIDs of its messages. The ranges may include unused UIDs, because
+/// leaving those out could take far more ranges than the command has.
 fn covering_uids(set: &SequenceSet, by_uid: bool, selected: &SelectedMailbox) -> Arc<NumberSet> {
     match set {
         SequenceSet::Saved => Arc::clone(&selected.saved),

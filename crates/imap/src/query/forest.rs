@@ -53,7 +53,8 @@ impl<'a> Forest<'a> {
             forest.add(node, links.parent_without_dummies(node, messages.len()));
         }
 
-        // The remaining dummies become roots, except that a dummy with a single child is replaced by that child.
+        // Dummy nodes stand for messages that are referenced but missing. Those that are left become roots of threads, except that a
+        // dummy with a single child is replaced by that child.
         let dummies = forest
             .children
             .iter()
@@ -86,8 +87,8 @@ impl<'a> Forest<'a> {
         }
     }
 
-    /// Sorts the roots and all siblings by date, and a dummy root by its first child. Only roots can be dummies here. Steps 4 and
-    /// 6 of REFERENCES in RFC 5256 §3.
+    /// Sorts the roots and all siblings by date, using the first child's date for a dummy node (a missing message). Only roots can be
+    /// dummies here. Steps 4 and 6 of REFERENCES in RFC 5256 §3.
     fn sort(&mut self) {
         let order = |message: Option<&ThreadedMessage>| message.map(|message| (message.date, message.number));
         for children in self.children.values_mut() {

@@ -21,8 +21,8 @@ use crate::{
 /// A search requests an update of the full-text index after it has had to read this many unindexed messages.
 const MAX_UNINDEXED_MESSAGES: usize = 16;
 
-/// Large messages count several times towards [`MAX_UNINDEXED_MESSAGES`]: once more for each this many bytes of their text and
-/// attached documents.
+/// A search counts the messages that it must read because they are not in the full-text index. Towards [`MAX_UNINDEXED_MESSAGES`], a
+/// message counts once more for every this many bytes of its text and attached documents.
 const UNINDEXED_BYTES: usize = 64 << 10;
 /// The most blocks of the full-text index whose results are cached during a search. Each takes 5 to 23 KiB.
 const MAX_BLOCKS: usize = 2048;
@@ -254,8 +254,8 @@ impl Matcher {
             }
         }
 
-        // Large messages count several times, so that a search requests indexing long before a few costly messages use up its
-        // time.
+        // Count the messages that had to be read because they are not in the full-text index. A large message counts several times, so
+        // that indexing is requested long before a few costly messages use up the search's time.
         if is_unindexed && self.unindexed < MAX_UNINDEXED_MESSAGES {
             self.unindexed += 1 + bytes / UNINDEXED_BYTES;
             if self.unindexed >= MAX_UNINDEXED_MESSAGES {

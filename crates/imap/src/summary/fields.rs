@@ -29,7 +29,8 @@ const LISTED: [&[u8]; 18] = [
 /// Header fields whose names have this prefix, such as List-Id, are stored in the summary too.
 const LISTED_PREFIX: &[u8] = b"list-";
 
-/// A hash that matches every field name. It is stored when the header is too large to be kept in the summary.
+/// A special value among the stored hashes of header field names: it matches every name. It is stored if the header was too large to be
+/// kept whole, so that the message may have any field.
 const ANY_NAME: u16 = 0;
 
 /// A selection of header fields by name, as in `HEADER.FIELDS` and `HEADER.FIELDS.NOT`.
@@ -37,7 +38,7 @@ const ANY_NAME: u16 = 0;
 pub struct FieldSelection {
     names: Vec<Vec<u8>>,
     is_inverted: bool,
-    /// The hashes of the selected names whose fields a summary does not store.
+    /// The hashes of those selected field names that are not among the fields stored in a message's summary.
     others: Vec<u16>,
 }
 
@@ -78,8 +79,8 @@ impl FieldSelection {
         out.extend_from_slice(b"\r\n");
     }
 
-    /// Whether the selection may include a field that the summary does not store. `others` holds the hashes of those fields'
-    /// names.
+    /// Whether the message may have a selected field that is not stored in its summary, so that its real header must be read. `others`
+    /// holds the name hashes of the message's unstored fields.
     pub(super) fn may_select_from(&self, others: &[u8]) -> bool {
         let (others, _) = others.as_chunks();
         let mut others = others.iter().copied().map(u16::from_be_bytes);

@@ -1,4 +1,4 @@
-//! Reads the parts of a message back from its summary, so that they are known without reading the message.
+//! Rebuilds the list of a message's MIME parts from its stored BODYSTRUCTURE and section positions, without reading the message.
 
 use message::structure::{Disposition, Encoding, MediaType, MimePart, Parameter, PartKind, RawText};
 

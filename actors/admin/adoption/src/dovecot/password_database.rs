@@ -263,7 +263,9 @@ impl PasswordDatabase {
             .any(|variable| self.query.contains(variable))
     }
 
-    /// The logins that the database finds for any of the services, each with the services for which it does not find them.
+    /// Looks up `logins` in this Dovecot password database, whose query may differ for each protocol in `services`, such as IMAP.
+    /// Returns the users that are found for at least one protocol. A user's `refused_services` lists the protocols whose query does
+    /// not find that user.
     pub(super) fn users(
         &self,
         logins: &[&str],

@@ -71,8 +71,8 @@ impl Operation for AccountAdd {
     }
 }
 
-/// Checks that an account or a group can be added, and returns a description of that change. `kind` is the noun for the
-/// description.
+/// Checks that an account or a group can be added, and returns a description of that change. `kind` is the word that the description
+/// uses for what is added.
 ///
 /// # Errors
 /// Fails if the address is invalid or taken, the tenant has no room for another account, or a tenant's administrator names an
@@ -150,7 +150,7 @@ pub async fn add_with(
 }
 
 /// Creates an account like [`add_with`], and gives a new domain its DKIM keys. Returns a warning for the administrator if the new
-/// domain may be a typing error, or if the address had another holder before.
+/// domain may be a typing error, or if the address belonged to another account before.
 ///
 /// # Errors
 /// Fails if the address is taken or is not valid for an account, or the store cannot be written.

@@ -103,7 +103,7 @@ pub async fn delete(context: &AdminContext, address: &EmailAddress) -> Result<()
         .map(drop)
 }
 
-/// Deletes an account permanently, in one batch with the changes to its aliases and with the commands in `more`. Returns remarks to
+/// Deletes an account permanently, in one batch with the changes to its aliases and with the commands in `more`. Returns warnings to
 /// show to the administrator.
 ///
 /// # Errors
@@ -137,7 +137,8 @@ pub async fn prepare_deletion(context: &AdminContext, account: FoundAccount) -> 
     // lists.
     check_no_legal_hold(context, tenant, id, &address).await?;
 
-    // An account that is already soft-deleted has left its lists, and its address may belong to another account by now.
+    // An account that is already soft-deleted was removed from its mailing lists then, and its address may belong to another account by
+    // now.
     let is_retired = context.read(move |store| people::deleted_account(&store.snapshot(), tenant, id));
     if is_retired.await?.is_none() {
         crate::lists::leave_all(context, tenant, &address).await?;

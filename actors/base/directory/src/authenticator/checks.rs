@@ -49,8 +49,8 @@ impl StoredPassword {
 
         let hash = match &entry {
             Some(entry) => {
-                // The LDAP server does not announce a new password. So the cache key includes the account's revision, and any
-                // change of the account invalidates the cached password.
+                // The LDAP server does not tell us when a password changes. So the key in the cache of verified passwords includes the
+                // account's revision number: any change of the account then invalidates the cached password.
                 let named = format!("{} {}", snapshot.revision(account)?, entry.name);
                 let salt = *blake3::hash(named.as_bytes()).as_bytes().first_chunk()?;
                 PasswordHash::decoy(salt, Cost::default())

@@ -31,9 +31,9 @@ pub enum PasswordRefusal {
 
 /// Verifies a password, and returns a reference to the matching credential: the main password or an app password.
 ///
-/// The credential must be the same before and after the verification. Otherwise a login with the old password could be bound to the
-/// new password, and outlive the change. The credential also changes when this very login replaces an imported hash. The second
-/// round then finds the password in the cache.
+/// The credential must be the same before and after the verification. Otherwise a login with the old password could be bound to the new
+/// password, and outlive the change. The credential also changes when this very login replaces an imported hash. A second verification
+/// then finds the password in the cache.
 ///
 /// # Errors
 /// Fails if the password is wrong, the client is throttled, or the authenticator is busy or does not answer.

@@ -6,7 +6,7 @@ use std::{collections::HashMap, net::IpAddr, sync::Arc};
 use auth::throttle::PeerPrefix;
 use parking_lot::Mutex;
 
-/// The limit for one network is this many times the limit for one IP address.
+/// A whole network may have this many times as many logins in progress as one IP address.
 const NETWORK_LIMIT_MULTIPLIER: u32 = 4;
 
 /// A pool of login permits. Clones share the pool.
@@ -19,11 +19,11 @@ pub(super) struct LoginPermits {
 /// The most permits that may be in use at the same time. An IP address is "known" if the account has logged in from it before.
 #[derive(Clone, Copy)]
 pub(super) struct PermitLimits {
-    /// The limit for all clients together.
+    /// The most logins in progress from all clients together.
     pub(super) all: u32,
-    /// Clients with an unknown IP address get no permit while this many permits are in use.
+    /// Once this many logins are in progress, no more are admitted from IP addresses from which the account has never logged in.
     pub(super) unknown: u32,
-    /// The limit for one unknown IP address.
+    /// The most logins in progress from one IP address from which the account has never logged in.
     pub(super) per_address: u32,
 }
 
@@ -36,8 +36,8 @@ struct IssuedPermits {
 /// A permit for one login in progress. Dropping it returns the permit to the pool.
 pub struct LoginPermit {
     issued: Arc<Mutex<IssuedPermits>>,
-    /// The client's IP address and network, for which this permit is counted. `None` for a known address, which has no limit of its
-    /// own.
+    /// The client's IP address and network, against whose limits this login is counted. `None` if the account has logged in from this
+    /// address before: such an address has no limit of its own.
     sources: Option<[PeerPrefix; 2]>,
 }
 
@@ -49,7 +49,8 @@ impl LoginPermits {
         }
     }
 
-    /// Issues a permit, unless a limit is reached. An IP address is known if the account has logged in from it before.
+    /// Issues a permit for one login in progress, unless a limit on concurrent logins is reached. `is_known_address` says whether the
+    /// account has logged in from this IP address before.
     pub(super) fn take(&self, peer: IpAddr, is_known_address: bool) -> Option<LoginPermit> {
         let PermitLimits {
             all,

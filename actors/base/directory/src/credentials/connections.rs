@@ -35,7 +35,8 @@ pub const CUT_OFF_LIMIT: Duration = Duration::from_secs(30);
 /// How often all credentials are checked even if the directory does not change, because credentials also expire.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The pause after a round of checks lasts this many times as long as the round took, which bounds the CPU time of the checks.
+/// After all connections' credentials have been checked, the task pauses this many times as long as the checks took. That bounds their
+/// share of the CPU time.
 const PAUSE_TO_WORK_RATIO: u32 = 20;
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
@@ -166,8 +167,8 @@ async fn check_all_connections(
     cut_off_before: &HashMap<TenantId, Instant>,
 ) -> HashMap<TenantId, Instant> {
     let entries = Vec::from_iter(directory.connection_credentials.entries.lock().values().cloned());
-    // Take the snapshot after listing the connections. An earlier snapshot might lack the password of a connection that has just
-    // logged in.
+    // Take the directory snapshot after listing the connections. An earlier snapshot might lack the password of a connection that has
+    // just logged in.
     let snapshot = directory.snapshot();
     let now = node.clock.timestamp();
     let is_node_cut_off = node.unready().is_some();
@@ -191,8 +192,9 @@ async fn check_all_connections(
             if is_node_cut_off || directory.is_cut_off(tenant) {
                 let since = cut_off_before.get(&tenant).copied().unwrap_or_else(Instant::now);
                 cut_off_since.insert(tenant, since);
-                // Start closing connections two check intervals before `CUT_OFF_LIMIT`. The outage may have begun up to one
-                // interval before it was noticed, and a connection may need a second `close` call, which comes one interval later.
+                // A node that has lost contact with its cluster or database must close its connections within `CUT_OFF_LIMIT`, so start
+                // two check intervals early. The outage may have begun one interval before it was noticed, and a connection may need a
+                // second `close` call, one interval later.
                 if since.elapsed() + 2 * CHECK_INTERVAL >= CUT_OFF_LIMIT {
                     holder.close();
                 }

@@ -16,8 +16,8 @@ pub fn name_of_maker(account: AccountId, invitation: &Invitation) -> String {
     provenance_name(account, "invitation", Fingerprint::of(&invitation.hash))
 }
 
-/// Whether an invitation link for this account is refused unless the store records who created the link. True for an administrator
-/// who has a password: the help desk may have created the invitation before the account became an administrator.
+/// Whether an invitation link for this account is refused unless the store records who created the link. True if the account is an
+/// administrator and has a password, because the help desk may have created the invitation before the account got that role.
 #[must_use]
 pub fn needs_known_maker(snapshot: &DirectorySnapshot, account: AccountId) -> bool {
     snapshot.access.roles.contains_key(&account) && snapshot.password_fingerprint(account).is_some()

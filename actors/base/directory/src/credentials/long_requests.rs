@@ -86,8 +86,8 @@ impl RequestCredential {
         }
     }
 
-    /// Why the credential has ended, if it has. A directory that is still loading does not stop the request, which has already
-    /// passed a login.
+    /// Why the request's credential is no longer valid, or `None` if it still is. A directory that is still loading does not stop the
+    /// request, which has already passed a login.
     fn end_reason(&self) -> Option<Ended> {
         let snapshot = self.directory.snapshot();
         let checked = snapshot.check_credential(&self.credential, self.purpose, self.clock.timestamp());

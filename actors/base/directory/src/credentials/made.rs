@@ -2,8 +2,8 @@
 //! link.
 //!
 //! Scheduled mail and links can end in many ways, some of them inside store commands. So nothing removes their provenance records
-//! directly: the sweeper finds them with [`is_orphan`]. The name of a link's record depends on the link's secret, so a leftover
-//! record never applies to a later link.
+//! directly: the periodic cleanup (the sweeper) finds them with [`is_orphan`]. The name of a link's record depends on the link's
+//! secret, so a leftover record never applies to a later link.
 
 use message::{AccountId, MessageId, TenantId, mailbox::Uid};
 use store::{

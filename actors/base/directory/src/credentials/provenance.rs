@@ -23,7 +23,7 @@ use crate::CREDENTIAL_FORMAT_LEVEL;
 /// # Errors
 /// Fails if the store cannot be read.
 pub async fn can_be_recorded(node: &Node) -> Result<bool, Problem> {
-    // Use the store of the whole server, because a tenant's view does not include the members of the cluster.
+    // Use the store of the whole server: a store handle that is limited to one tenant cannot read the list of cluster members.
     let mut whole = node.clone();
     whole.store = node.store.of_tenant(None);
     node.try_read(move |_| whole.has_format_level(CREDENTIAL_FORMAT_LEVEL))

@@ -134,7 +134,7 @@ impl RestrictionOptions {
             || self.contacts.is_some()
     }
 
-    /// Refuses a protocol in which an app password with these restrictions could do nothing.
+    /// Fails if an app password with these restrictions could do nothing at all in `protocol`.
     pub(crate) fn check_use_in(&self, protocol: Protocol) -> Result<(), Problem> {
         let reads_all = self.read_only && self.folder.is_empty();
         let reads_inbox = reads_all || self.folder.iter().any(|name| name.eq_ignore_ascii_case("INBOX"));
@@ -201,8 +201,8 @@ impl RestrictionOptions {
         })
     }
 
-    /// Checks that the account may send from each address, and removes duplicates. This only catches mistakes, because the account
-    /// may lose an address later. Submission checks each message again.
+    /// Checks that the account may send from each address of `--send-from`, and removes duplicates. This only catches mistakes, because
+    /// the account may lose an address later. Submission checks each message again.
     async fn check_senders(
         &self,
         context: &AdminContext,
@@ -382,16 +382,16 @@ fn prepare_addition(
     let before: Option<RestrictedCredentials> =
         match read::record(view, &RESTRICTED_CREDENTIALS.named(tenant, &name)) {
             Ok(before) => before,
-            // Overwrite a damaged record of restrictions. The restricted credentials that it listed already have no access, and
-            // they stay without access under the new record.
+            // If the record of the account's restricted credentials is damaged, overwrite it. The credentials that it listed have lost
+            // all access already, and do not regain any.
             Err(ReadError::Damaged(_)) => return Ok(save(vec![added])?),
             Err(error) => return Err(error.into()),
         };
     let record = read::directory::account(view, tenant, account)?;
     let record = record.ok_or_else(|| Problem::not_found("the account has just been deleted"))?;
 
-    // Drop the restrictions of credentials that no longer exist. That is safe because a credential and its restriction are
-    // committed together, so this store view has either both or neither.
+    // Drop the restrictions of credentials that no longer exist. That is safe because a credential and its restriction are committed
+    // together, so this snapshot of the store has either both or neither.
     let mut kept = Vec::new();
     for known in before.iter().flat_map(|before| &before.0) {
         let exists = match &known.source {

@@ -97,7 +97,7 @@ impl Rights {
         Self::granted(snapshot, credential, now)
     }
 
-    /// Whether these rights include a role with all its scopes. Reading the archive is not required, so that an administrator may
+    /// Whether these rights cover `role` with all its scopes, except the scope to read the mail archive. So an administrator may
     /// appoint an auditor without being one.
     #[must_use]
     pub fn has_all_of(&self, snapshot: &DirectorySnapshot, role: &Grant) -> bool {
@@ -162,11 +162,12 @@ impl Rights {
             rights.scopes = access.ok_or_else(lost)?.scopes();
         }
 
-        // The credential must not exceed what its creator could grant today.
+        // A token or session must not have more rights than its creator could grant today.
         let grantable = grantable(snapshot, &record.maker, &record.grant, now);
         let is_within = grantable.is_some_and(|scopes| is_subset(rights.scopes, scopes));
-        // Add the scope for masked addresses only after the token's scopes were compared with its creator's: no role has that
-        // scope, so the comparison would always fail. The creator's right to grant the scope was checked when the token was made.
+        // Add the scope for managing masked (disposable) addresses last. No role has that scope, so the comparison above of the token's
+        // scopes with its creator's would always fail on it. The creator's right to grant the scope was checked when the token was
+        // made.
         if let CredentialKind::Token { scopes, .. } = &record.kind
             && scopes.iter().any(|name| name == Scopes::MASKS_WRITE)
         {
@@ -205,8 +206,8 @@ fn check_login(
     let Some(details) = snapshot.session_details(session) else {
         return Ok(());
     };
-    // Compare the password's fingerprint, too. The digest above covers only the local password hash, which stays the same when the
-    // account's password moves to an LDAP directory. The fingerprint changes then.
+    // The digest that was compared above covers only the local password hash, which stays the same when the account's password moves to
+    // an LDAP directory. So also compare the password's fingerprint, which does change then.
     require(
         details.password == snapshot.password_fingerprint(account),
         "the password was changed",

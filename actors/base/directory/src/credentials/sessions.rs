@@ -75,8 +75,8 @@ pub fn keeps_role(
         return true;
     };
 
-    // Count only uses of the role that were made under this request's authentication or an earlier one. Otherwise a stolen copy of
-    // an old cookie would keep its role for as long as the real user, who has authenticated again, keeps working.
+    // Ignore uses of the administrative role that followed a later authentication than the one in this request's cookie. Otherwise a
+    // stolen old cookie would keep the role for as long as the real user, who has authenticated again, keeps working.
     let role_uses = [*last_administered, session.last_local_role_use()]
         .into_iter()
         .flatten();

@@ -32,8 +32,8 @@ impl Lookups {
         let settings = DnsSettings::of(config);
         let allow_private = config.outbound.allow_private;
 
-        // Search for the zone of the host's parent domain. The host name may not be in DNS yet, and the system's resolver would
-        // cache that negative answer.
+        // Find the DNS zone of this server's host name by querying its parent domain. The host name itself may not be in DNS yet, and
+        // the system's resolver would cache that negative answer.
         let host = config.server.hostname.as_str();
         let above_host = host
             .split_once('.')
@@ -50,8 +50,8 @@ impl Lookups {
 
         let mut each = Vec::new();
         for (name, zone) in of_domain.iter().flat_map(DnsZone::each_server) {
-            // Put the zone with this one name server last. If the host name is in the same zone as the domain, the list has that
-            // zone twice, and the resolver uses the later entry.
+            // The domain's zone, limited to this one name server, must come last in the list. If this server's host name is in the same
+            // zone, the list has that zone twice, and the resolver uses the later entry.
             let zones = Vec::from_iter(of_host.iter().cloned().chain([zone]));
             each.push((name.to_owned(), Resolver::of_zones(&settings, &zones)?));
         }

@@ -29,8 +29,8 @@ pub(super) struct Record {
     kind: Kind,
     /// The data of the record, in the format that [`Record::published`] returns.
     value: String,
-    /// A published record is good enough if it contains one of these texts, delimited by spaces or semicolons. The rest of the
-    /// record is up to the administrator.
+    /// The record in DNS counts as correct if it contains one of these strings as a whole word, between spaces or semicolons. The rest
+    /// of the record is up to the administrator.
     needed: Vec<String>,
 }
 

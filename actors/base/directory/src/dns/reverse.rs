@@ -8,10 +8,11 @@ use net::{DnsError, Resolver};
 
 use super::{DnsRow, DnsState};
 
-/// The most IP addresses of one mail source whose reverse DNS is checked.
+/// The most IP addresses of one sending host whose reverse DNS is checked.
 const MAX_CHECKED_IP_ADDRESSES: usize = 8;
 
-/// Checks reverse DNS for a mail source. Returns a row for each IP address, or one row that says why no address could be checked.
+/// Checks reverse DNS for a host from which we send mail. Returns a row for each IP address, or one row that says why no address could
+/// be checked.
 pub(super) async fn check(resolver: Result<Resolver, DnsError>, source: MailSource) -> Vec<DnsRow> {
     let host = source.name.as_str();
     let lookup = async {
@@ -24,8 +25,8 @@ pub(super) async fn check(resolver: Result<Resolver, DnsError>, source: MailSour
         Err(error) => return vec![ptr_row(host, host, DnsState::NotChecked, Some(error.to_string()))],
     };
 
-    // Other servers do not see a private address, but the address of a NAT gateway. The host name should resolve to that gateway,
-    // so check the host's published addresses.
+    // If we send from a private IP address, other servers see the address of a NAT gateway instead. Our host name should resolve to
+    // that gateway, so check the addresses that DNS has for the host name.
     let mut addresses = source.addresses;
     if addresses.is_empty() || addresses.iter().any(is_private) {
         addresses.clone_from(&published);

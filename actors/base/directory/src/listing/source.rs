@@ -39,7 +39,7 @@ impl AddressSource {
             return source;
         };
 
-        // Use the snapshot only after catching up. A snapshot that is behind the store would hide new addresses.
+        // Use the in-memory index only after it has caught up with the store. An index that is behind would hide new addresses.
         if directory.snapshot().address_count() > MAX_SCANNED_ADDRESSES && directory.catch_up().await.is_ok()
         {
             source.snapshot = Some(directory.snapshot());

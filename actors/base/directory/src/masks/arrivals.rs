@@ -82,8 +82,9 @@ impl MaskArrival {
         }
     }
 
-    /// Checks whether the message `text` contains one of the real addresses of the masked address's owner, and remembers the
-    /// result. The sender may have put the address there to test a guess at who the owner is. Does blocking I/O.
+    /// Checks whether the message `text` contains one of the real addresses of the masked address's owner, and remembers the result. A
+    /// sender who suspects who is behind the masked address may have put the real address there, to see whether a reply confirms it.
+    /// Does blocking I/O.
     #[must_use]
     pub fn with_guesses(mut self, masking: &Masking, text: &[u8]) -> Self {
         if masking.is_guessed_in(text) {

@@ -191,7 +191,8 @@ fn choose_prefix(given: Option<&str>, site: &str) -> Result<String, Problem> {
 fn plain_site_name(host: &DomainName) -> Option<String> {
     let label = DomainName::parse(spam_signals::site_label(host.as_str()).as_bytes()).ok()?;
     let name = label.shown().to_string();
-    // A name that could be mistaken for another is shown in Punycode, which would make an unreadable prefix.
+    // The site's name is still in Punycode if its Unicode form could be mistaken for another name. Punycode would make an unreadable
+    // prefix for the new address.
     if name.starts_with("xn--") {
         return None;
     }

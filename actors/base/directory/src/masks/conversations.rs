@@ -46,8 +46,8 @@ pub struct Conversation {
 /// The records to store about one message to or from a masked address.
 #[derive(Clone)]
 pub struct ConversationRecords {
-    /// The store names under which copies of `record` are saved, so that a reply can be matched in several ways: hashes of the
-    /// Message-ID, the subject and the meeting UIDs. There is at least one name.
+    /// The keys under which copies of `record` are stored, so that a reply can be matched with the message in several ways: hashes of
+    /// its Message-ID, its subject and its meeting UIDs. There is at least one key.
     names: Vec<String>,
     record: MaskedMessage,
 }
@@ -58,8 +58,8 @@ pub struct ConversationRecords {
 pub struct MaskClues {
     /// The records of the masked-address mail that the outgoing message replies to directly, as by In-Reply-To.
     pub by_parent: Vec<MaskedMessage>,
-    /// Whether the outgoing message replies to a message (in `by_parent`) that the account itself sent from a masked address. If
-    /// so, a stored copy of that message that was never delivered to the account is the account's own sent copy.
+    /// Whether the message being answered (see `by_parent`) is one that the account itself sent from a masked (disposable) address. If
+    /// so, a stored copy of it that did not arrive by delivery is the account's own copy in Sent.
     pub has_sent_parent: bool,
     /// If the outgoing message answers a meeting invitation: the masked (disposable) address to which the invitation was sent.
     pub by_meeting: Option<EmailAddress>,
@@ -212,8 +212,8 @@ impl Conversation {
         ConversationRecords { names, record }
     }
 
-    /// Builds the records by which a later reply is matched to this message, which is sent from the masked address `mask`. One more
-    /// record says that the account itself sent the message.
+    /// Builds the records by which a later reply is matched to this message, which is sent from the masked address `mask`. An
+    /// additional record says that the account itself sent the message.
     #[must_use]
     pub fn sent_records(
         &self,
@@ -249,8 +249,8 @@ impl Conversation {
         Ok(record.map(|record| record.mask))
     }
 
-    /// The masked address from which this outgoing message should most likely be sent, according to [`Self::clues`]. Kept for
-    /// compatibility. Does blocking I/O.
+    /// The masked address from which this outgoing message should most likely be sent, according to [`Self::clues`]. This function
+    /// remains only because it is part of the released API. Does blocking I/O.
     pub fn mask(
         &self,
         view: &View,
@@ -321,9 +321,9 @@ impl Conversation {
         Ok(clues)
     }
 
-    /// Whether this message replies to mail for a masked address that also contained one of the owner's real addresses, which may
-    /// be the sender's guess at who the owner is. `originals` are the queue ids of the answered mail, as far as they are known.
-    /// Does blocking I/O.
+    /// Whether this message replies to mail that was sent to a masked (disposable) address and also named one of the owner's real
+    /// addresses. The sender of such mail may be testing a guess at who the owner is. `originals` are the queue ids of the mail being
+    /// answered, as far as they are known. Does blocking I/O.
     pub fn answers_guess(
         &self,
         view: &View,
@@ -365,8 +365,9 @@ impl Conversation {
         ids.iter().map(Vec::as_slice).collect()
     }
 
-    /// The store names under which a message is found by its subject: one hash of the subject with each correspondent in `parties`,
-    /// and one with the first correspondent's web site. The site counts because a reply to `noreply@` often goes to `support@`.
+    /// The record keys by which a reply is matched with this message through its subject: a hash of the subject with each address in
+    /// `parties`, and one with the first address's web site, as its domain names it. The web site counts because a reply to `noreply@`
+    /// often goes to `support@`.
     fn subject_record_names(&self, parties: &[EmailAddress]) -> Vec<String> {
         let mut keys = Vec::from_iter(
             parties
@@ -407,7 +408,8 @@ fn sent_record_name(message_id: &[u8]) -> String {
     digest(&[b"sent ", message_id].concat())
 }
 
-/// The name of the record which says that the message recorded under `name` contained one of the owner's real addresses.
+/// The key of a marker record. The marker says that the message stored under `name`, which was sent to a masked address, contained one
+/// of the owner's real addresses.
 fn guess_record_name(name: &str) -> String {
     digest(format!("guess {name}").as_bytes())
 }
@@ -438,8 +440,8 @@ impl ConversationRecords {
             let name = record_name(account, name);
             let mut record = self.record.clone();
 
-            // If a record with this name exists, keep its masked address and its correspondents. Otherwise a later message could
-            // change the address from which a reply to the earlier message is sent.
+            // If an earlier message was recorded under the same key, keep its masked address and its correspondents. Otherwise a later
+            // message could change the address from which a reply to the earlier message is sent.
             match saved(view, &MASKED_MESSAGES, tenant, &name)? {
                 Some(earlier) if earlier.message == record.message => return Ok(None),
                 Some(earlier) if earlier.mask.lookup_key() != record.mask.lookup_key() => continue,

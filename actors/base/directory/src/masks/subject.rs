@@ -2,9 +2,10 @@
 
 use search::decode::header_value;
 
-/// The most characters in a usual prefix of a reply, such as `Re`, `AW`, `Antw` and `回复`.
+/// The longest subject prefix, in characters, that is taken for a usual reply marker, such as `Re`, `AW`, `Antw` or `回复`.
 const MAX_REPLY_PREFIX_CHARACTERS: usize = 4;
-/// The most characters in most other prefixes of replies and forwards, such as `Doorst` and `Пересл`.
+/// The longest subject prefix, in characters, that is taken for a reply or forward marker because of its length alone, such as `Doorst`
+/// or `Пересл`.
 const MAX_PREFIX_CHARACTERS: usize = 6;
 /// The known prefixes in the subjects of replies and read receipts that are too long to be recognised by their length.
 const LONG_PREFIXES: [&str; 10] = [
@@ -56,8 +57,8 @@ impl Subject {
         })
     }
 
-    /// Whether a mail client may have generated this whole subject, for a reply to a message whose own subject it could not use.
-    /// True if the subject is empty or has a short reply prefix such as `Re:`.
+    /// Whether the subject is empty or has a short reply prefix such as `Re:`, but not `Fwd:`. A mail client may have made up such a
+    /// subject when it replied to a message whose own subject it could not use.
     pub(super) fn may_be_client_generated(&self) -> bool {
         match self.first_prefix() {
             Some("fw" | "fwd") => false,

@@ -53,9 +53,9 @@ pub struct IndexedCredential {
 #[derive(Default)]
 struct LastUseTimes {
     any: AtomicU64,
-    /// When a session last used its administrative role (`role_at`), and when its user had authenticated before that use
-    /// (`role_proved`): the two fields of a [`RoleUse`]. `role_proved` is written first and read last, so that a concurrent reader
-    /// never pairs a use with an older authentication.
+    /// The last use of a web session's administrative role, as the two fields of a [`RoleUse`]: `role_at` is the time of the use, and
+    /// `role_proved` is when the user had last authenticated before it. `role_proved` is written first and read last, so that a
+    /// concurrent reader never pairs a use with an older authentication.
     role_at: AtomicU64,
     role_proved: AtomicU64,
 }

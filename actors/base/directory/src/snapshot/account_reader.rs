@@ -12,7 +12,8 @@ use store::{key::Partition, read::directory, record::directory::Account, store::
 
 use super::DirectoryAccount;
 
-/// Accounts in one batch. A batch is large enough to have many accounts in each partition of the store.
+/// How many accounts one thread reads at a time. The number is large so that each partition of the store gets many reads from one
+/// batch.
 const ACCOUNTS_PER_BATCH: usize = if cfg!(test) { 2 } else { 1024 };
 const MAX_THREADS: usize = 4;
 
@@ -22,7 +23,7 @@ type LoadedAccounts = Vec<(AccountId, DirectoryAccount)>;
 pub(super) struct AccountReader<'scope, 'env> {
     scope: &'scope Scope<'scope, 'env>,
     view: &'env View,
-    /// The store from which worker threads take their own views. If `None`, no threads are started.
+    /// The store from which each worker thread takes its own read snapshot. If `None`, no threads are started.
     store: Option<&'env Store>,
     unread: UnreadAccounts,
     /// The running worker threads, oldest first. If a thread's database read fails, the thread returns its batch of accounts as the
@@ -78,7 +79,7 @@ impl<'scope, 'env> AccountReader<'scope, 'env> {
     }
 
     /// Waits for the oldest worker thread, and returns its accounts. If the thread's database read failed, reads the batch again
-    /// through the caller's store view, so that the caller notices a repeated failure.
+    /// through the caller's own snapshot of the store, so that the caller notices a repeated failure.
     fn join_oldest(&mut self) -> LoadedAccounts {
         match self.threads.pop_front().map(ScopedJoinHandle::join) {
             Some(Ok(Ok(accounts))) => accounts,

@@ -85,7 +85,7 @@ impl DirectorySnapshot {
             return Ok(mask);
         }
 
-        // Mail in a team's mailbox is answered from the team's address, whichever other addresses its header names.
+        // Mail in a group's shared mailbox is answered from the group's address, whichever other addresses its header names.
         let usual = self.default_reply_sender(user, mailbox_owner)?;
         if user != mailbox_owner && self.address(mailbox_owner) == Some(&usual) {
             return Ok(usual);
@@ -120,9 +120,9 @@ impl DirectorySnapshot {
         sender.ok_or_else(|| Problem::not_found("the account was deleted"))
     }
 
-    /// Whether a user's reply is sent from `address`, to which the original was delivered. The right to send as any address of a
-    /// domain is not always enough: that right is meant for catch-all mail, and must not make the user reply as a mailing list or
-    /// as the alias for all staff.
+    /// Whether a user's reply should be sent from `address`, to which the original was delivered. The right to send as any address of a
+    /// domain is not always enough. That right is meant for answering catch-all mail, and must not make a reply come from a mailing
+    /// list or from an alias for all staff.
     fn should_reply_from(&self, user: AccountId, address: &EmailAddress) -> bool {
         let Some(account) = self
             .accounts

@@ -1,8 +1,8 @@
 //! Which questions a snapshot can answer about a tenant that is not loaded yet.
 //!
-//! In such a tenant, a record that is missing from the snapshot may exist, and an account may lack its second factor or be out of
-//! date. Only the records that a [`Lookup`] has read are certain. Groups, lists, masks, wildcard aliases, alias domains and
-//! catch-all addresses need the whole tenant.
+//! In such a tenant, a record that is missing from the snapshot may exist, and an account may lack its second factor or be out of date.
+//! Only the records that a [`Lookup`] has read are certain. Groups, mailing lists, masked addresses, wildcard aliases, alias domains
+//! and catch-all addresses need the whole tenant.
 //!
 //! A tenant that is read again after missed changes still counts as loaded, and is served from the records in the snapshot. But
 //! logins, sessions and recipients are looked up first, and an unknown address gets a temporary error, not a permanent one.
@@ -30,15 +30,15 @@ use store::{
 
 use super::DirectorySnapshot;
 
-/// How many addresses are followed through aliases while a tenant loads. Mail for a larger alias, or for an alias loop, waits until
-/// the whole tenant is loaded.
+/// How many addresses are followed through aliases while a tenant's records are still loading. Mail for a larger alias, or for an alias
+/// loop, waits until the whole tenant is loaded.
 const MAX_FOLLOWED_ADDRESSES: usize = 64;
 
-/// The most on-demand lookups that are remembered as done for a tenant that is still loading. At this limit all are forgotten,
-/// because remote senders can name any number of addresses.
+/// While a tenant is loading, the snapshot remembers which records it has already read on demand. This limits the size of that set,
+/// because remote senders can name any number of addresses. A full set is cleared.
 const MAX_REMEMBERED_LOOKUPS: usize = 100_000;
 
-/// A few records that are read on demand, before the loader reaches them.
+/// A request to read a few records now, ahead of the background task that loads the whole directory.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Lookup {
     /// The tenant's plan, and its rules about senders, second factors and sessions.
@@ -134,8 +134,8 @@ impl DirectorySnapshot {
         self.incomplete.insert_mut(tenant, HashTrieSetSync::default());
     }
 
-    /// The records that must be read next in a tenant that is still loading: first the tenant's plan and rules, and then `lookup`.
-    /// `None` if both have been read, or the tenant is loaded and up to date.
+    /// Which records must be read next, in a tenant that is still loading, to serve `lookup`: the tenant's own plan and rules come
+    /// first, and then the records of `lookup` itself. `None` if both have been read, or the tenant is loaded and up to date.
     fn missing_lookup(&self, tenant: TenantId, lookup: Lookup) -> Option<Certainty> {
         let made = self.incomplete.get(&tenant)?;
         let lacking = [Lookup::Tenant, lookup]
@@ -245,8 +245,8 @@ impl DirectorySnapshot {
         Certainty::NeedsWholeTenant
     }
 
-    /// The account, alias or list that has an address, or else the records that must be read first to know. `a+b@` may exist
-    /// separately from `a@`, so the tagged form must have been looked up before the untagged form counts.
+    /// Finds the account, alias or list that has an address while its tenant may still be loading. The error says which records must be
+    /// read first. `a+b@` may exist separately from `a@`, so the untagged address counts only after the tagged one has been looked up.
     fn find_owner_if_loaded(
         &self,
         tenant: TenantId,
@@ -316,8 +316,8 @@ impl DirectorySnapshot {
         tenant: TenantId,
         id: AccountId,
     ) -> Result<Vec<Change>, Problem> {
-        // The account may belong to another tenant, as the sender of a message can. Such an account must not be removed from the
-        // snapshot just because this tenant has no record of it.
+        // Do nothing for an account that this tenant does not have: it may belong to another tenant, as the sender of a message can.
+        // Re-reading it here would find no record, and remove the account from the snapshot.
         if self.tenant(id) != Some(tenant) && directory::account(view, tenant, id)?.is_none() {
             return Ok(Vec::new());
         }

@@ -74,7 +74,8 @@ impl Indexes {
 }
 
 impl DirectorySnapshot {
-    /// How many index entries have been iterated over, in this snapshot and in the snapshots that it was cloned from.
+    /// How many entries of the directory's indexes have been iterated over so far, counted across this snapshot and its predecessors. A
+    /// jump reveals a request that scans the whole directory.
     pub(crate) fn visited(&self) -> usize {
         self.index.visits.total() + self.accounts.visits.total() + self.addresses.visits.total()
     }

@@ -174,8 +174,8 @@ impl DirectorySnapshot {
                 domain.map(|(tenant, domain)| DirectoryRecord::Domain(tenant, domain))
             }
             Change::Address(tenant, address) => {
-                // Look in the tenant's own records first. The server-wide lookup needs the record that maps the domain to its
-                // tenant, which the main database (shard) may have lost.
+                // Look in the tenant's own records first. The server-wide lookup depends on the record that maps the domain to its
+                // tenant, and with several databases, the main one may have lost that record.
                 let found = match directory::address(view, *tenant, &address.lookup_key())? {
                     Some(record) => Some((*tenant, record)),
                     None => directory::find_address(view, address)?,

@@ -30,8 +30,8 @@ impl OwnAddresses for AddressesBehindMask {
             return match masks::owner(&store.snapshot(), tenant, address) {
                 Ok(Some(owner)) if self.accounts.contains(&owner) => Ownership::Named,
                 Ok(_) => Ownership::Foreign,
-                // If the store cannot be read, assume that this masked address belongs to the sender, so that it is hidden. Hiding
-                // somebody else's masked address does less harm than revealing the sender's.
+                // If the store cannot say who owns this masked address, assume that the sender does, so that the address is hidden in
+                // the outgoing mail. Hiding somebody else's address does less harm than revealing the sender's.
                 Err(_) => Ownership::Named,
             };
         }
@@ -62,8 +62,8 @@ impl DirectorySnapshot {
         message::mask::untagged(address)
     }
 
-    /// Like [`Self::masking_in`], but does not hide other masked addresses or connected accounts, which only the store knows. Kept
-    /// for compatibility.
+    /// Like [`Self::masking_in`], but does not hide other masked addresses or connected accounts, which only the store knows. This
+    /// function remains only because it is part of the released API.
     pub fn masking(&self, mask: &EmailAddress, accounts: &[AccountId]) -> Masking {
         Arc::new(self.clone()).masking_with(None, mask, accounts)
     }

@@ -1,5 +1,5 @@
-//! Loads the directory page by page into a snapshot that may already have records. A record that is no longer in the store is
-//! removed from the snapshot.
+//! Loads the directory in batches of records ("pages") into a snapshot that may already have records. A record that is no longer in the
+//! store is removed from the snapshot.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,11 +30,12 @@ use super::{DirectorySnapshot, DirectoryTenant, account_reader::AccountReader};
 #[derive(Clone)]
 pub(crate) struct TenantCursor {
     pub(crate) tenant: TenantId,
-    /// The store key after which the next page begins. `None` when all pages are read.
+    /// The store key after which the next batch of records (page) begins. `None` when all records are read.
     after: Option<Vec<u8>>,
-    /// The sorted keys of the tenant's records that the snapshot had before the first page was read.
+    /// The sorted keys of the tenant's records that the snapshot already had when loading began. They reveal which records were
+    /// deleted.
     earlier: Arc<[Key]>,
-    /// Changes that could not be read when they were announced. They are read with the next page.
+    /// Changes of records that could not be read when the store announced them. They are read with the tenant's next batch of records.
     pub(crate) postponed: Vec<Change>,
 }
 
@@ -56,8 +57,8 @@ impl TenantCursor {
         }
     }
 
-    /// Finds the records that were deleted from the store: those that the snapshot had before, that are in this page's key range,
-    /// and that the page lacks. Returns the changes that remove them from the snapshot.
+    /// Finds the records that were deleted from the store: those that the snapshot had before loading began, and that are missing from
+    /// the batch just read (`page`) although they lie in its key range. Returns the changes that remove them from the snapshot.
     fn find_deleted_records(&self, page: &DirectoryPage, after: &[u8]) -> Vec<Change> {
         let first = self.earlier.partition_point(|key| key.bytes.as_slice() <= after);
         let mut missing = Vec::new();
@@ -74,8 +75,8 @@ impl TenantCursor {
 }
 
 impl DirectorySnapshot {
-    /// Reads the server-wide records, which name all tenants and domains, and marks each tenant as incomplete. Returns a cursor for
-    /// each tenant. Needs only the main shard. Does blocking I/O.
+    /// Reads the server-wide records, which name all tenants and domains, and marks each tenant as not loaded yet. Returns a cursor for
+    /// loading each tenant. Needs only the main database. Does blocking I/O.
     pub(crate) fn begin_loading(&mut self, store: &Store, view: &View) -> Vec<TenantCursor> {
         self.unreadable = 0;
         self.forget_access_without_account();
@@ -108,9 +109,9 @@ impl DirectorySnapshot {
         cursors
     }
 
-    /// Finds tenants whose name record the main database (shard) has lost, but whose data another shard still has. Only the gaps
-    /// between the known tenant ids are searched, which takes one query per tenant. Listing all tenants would take several queries
-    /// per tenant.
+    /// With several databases (shards), finds the tenants whose name record the main database has lost, but whose data another database
+    /// still has. Only the gaps between known tenant ids are searched: that takes one query per tenant, whereas listing all tenants
+    /// would take several.
     fn find_unnamed_tenants(&mut self, store: &Store) {
         let view = store.snapshot().skip_unavailable();
         let known = Vec::from_iter(self.tenants.keys().map(|tenant| tenant.get()));
@@ -145,8 +146,8 @@ impl DirectorySnapshot {
         Ok(())
     }
 
-    /// Reads the next page of a tenant, and returns the number of records in the page. After the last page the tenant is loaded.
-    /// Does blocking I/O.
+    /// Reads the next batch (page) of a tenant's records, and returns how many were read. After the last batch the tenant counts as
+    /// loaded. Does blocking I/O.
     pub(crate) fn load_page(
         &mut self,
         store: &Store,
@@ -182,8 +183,8 @@ impl DirectorySnapshot {
         count
     }
 
-    /// Inserts a placeholder for a tenant, because routes and actors need the tenant's name early. The tenant may not send until
-    /// its plan is read.
+    /// Inserts a placeholder for a tenant, because mail routes and the tenant's actors need its name before the rest is loaded. The
+    /// tenant may not send until its limits and status have been read.
     fn insert_tenant_name(&mut self, id: TenantId, name: String) {
         self.mark_incomplete(id);
 

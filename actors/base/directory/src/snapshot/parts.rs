@@ -1,8 +1,8 @@
 //! Splits an address that leads to more recipients than one message can have.
 //!
-//! Mail for such an address is accepted for a few part addresses, such as `staff+part-3-of-7@example.org`, and the queue makes a
-//! copy for each part. A hash assigns each recipient to a part. So if the members change between the copies, no other member gets
-//! two copies or none.
+//! Mail for such an address is accepted for a few generated addresses that each stand for a part of the recipients, such as
+//! `staff+part-3-of-7@example.org`, and the queue makes a copy for each part. A hash assigns each recipient to a part. So if the
+//! members change between the copies, no other member gets two copies or none.
 
 use message::{EmailAddress, LocalPart};
 use store::record::spool::{MAX_RECIPIENTS, Route};

@@ -21,7 +21,8 @@ const MAX_ALIAS_DEPTH: usize = 8;
 /// The most accounts and other addresses that one address may lead to.
 pub(super) const MAX_ROUTES_PER_ADDRESS: usize = 100_000;
 
-/// The final recipients of an address, each with its delivery route. For a local account, the recipient is the original address.
+/// The final recipients of an address, each with its delivery route. If the route leads to a local account, it is paired with the
+/// address that was resolved, not with the account's own.
 pub type Routes = Vec<(EmailAddress, Route)>;
 
 /// Where mail for an address goes.
@@ -125,8 +126,8 @@ impl DirectorySnapshot {
             (None, None) => Resolution::Foreign,
         };
 
-        // Two exceptions follow. Mail for the postmaster must be accepted (RFC 5321 §4.5.1). And an unknown address gets only a
-        // temporary error while the snapshot may lack recent changes of its tenant.
+        // Override the result in two cases. Mail for the postmaster must be accepted even if no such address exists (RFC 5321 §4.5.1).
+        // And an unknown address gets a temporary error, not a permanent one, while the snapshot may lack recent changes of its tenant.
         let is_ours = domain.is_some() || self.hostname.as_ref() == Some(name);
         match found {
             Resolution::Unknown | Resolution::Refused | Resolution::Foreign
@@ -223,15 +224,16 @@ impl DirectorySnapshot {
         first_depth: usize,
     ) -> Resolution {
         let mut level = std::mem::take(&mut found.next);
-        // Mapping an address from an alias domain to its main domain takes one level of the search, but does not count as following
-        // an alias.
+        // If the address is in an alias domain, the first level of the expansion only maps it to the main domain. That level does not
+        // count as following an alias.
         let is_via_alias_domain =
             self.in_main_domain(address).is_some() && self.find_untagged(address).is_none();
 
         for depth in first_depth..=MAX_ALIAS_DEPTH {
             for address in &level {
-                // If an alias such as `logcheck` points to root, its mail must go to root's receivers and not to a catch-all. This
-                // applies only to alias targets, not to an address that was merely mapped from an alias domain.
+                // If an alias such as `logcheck` points to root, its mail must go to the people chosen to receive root's mail, not to a
+                // catch-all. So find out whether the addresses at this depth are targets of an alias, and were not merely mapped from
+                // an alias domain.
                 let is_target = depth > usize::from(is_via_alias_domain) && !found.skips_catch_alls;
                 if is_target && let Some(root) = self.root_instead_of_catch_all(address) {
                     found.others.push(self.route_to_root(&root));
@@ -271,12 +273,12 @@ impl DirectorySnapshot {
 
     /// Follows an address one step, to its [owner](Self::owner) or else to the catch-all, and adds the result to `found`.
     ///
-    /// Returns `Some` only if the address is on the other server of a split domain: [`Resolution::Relay`] if anybody may send to
-    /// the address, and [`Resolution::Foreign`] if only clients that may relay can.
+    /// Returns `Some` only if the domain's accounts are split between two servers, and the address is on the other one:
+    /// [`Resolution::Relay`] if anybody may send to the address, and [`Resolution::Foreign`] if only clients that may relay can.
     fn follow(&self, tenant: TenantId, address: &EmailAddress, found: &mut Expansion) -> Option<Resolution> {
         if self.is_implied_root_address(address) {
-            // `skips_catch_alls` is set while root's own receivers are being resolved. Routing that mail to root again would be a
-            // loop.
+            // Do not route the mail to root if the receivers of root's mail are what is being resolved (`skips_catch_alls` is set
+            // then). That would be a loop.
             if !found.skips_catch_alls {
                 found.others.push(self.route_to_root(address));
             }
@@ -304,8 +306,8 @@ impl DirectorySnapshot {
         let name = address.domain().name()?;
         let is_split = self.split_domains.contains(name);
 
-        // If the address is in an alias domain, ignore a match in the main domain for now. The next step of the expansion finds
-        // that match, and applies the main domain's route.
+        // For an address in an alias domain, accept only an owner in that domain itself. An owner in the main domain is found by the
+        // next step of the expansion, which also applies the main domain's route.
         match self
             .owner(address)
             .filter(|(owned, _)| owned.domain() == address.domain())
@@ -315,8 +317,8 @@ impl DirectorySnapshot {
             }
             Some((own, AddressOwner::Alias(targets))) => match targets.as_slice() {
                 [] => found.others.push((address.clone(), Route::Discard)),
-                // An alias that points only to itself stands for a recipient on the other server of a split domain. The command
-                // `domain recipients` creates such aliases.
+                // An alias that points only to itself stands for a recipient on the other server of a domain whose accounts are split
+                // between two servers. The command `domain recipients` creates such aliases.
                 [only] if is_split && only.lookup_key() == own.lookup_key() => {
                     return Some(Resolution::Relay);
                 }
@@ -373,8 +375,8 @@ impl DirectorySnapshot {
         others.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
         others.dedup();
 
-        // An address counts as unknown only if it leads to no recipient at all. `accounts` may include an account that the snapshot
-        // lacks because its record is damaged. Mail for such an account is accepted, and waits in the queue.
+        // An address counts as unknown only if it leads to no recipient at all. An account whose record is damaged still counts as a
+        // recipient: its mail is accepted, and waits in the queue.
         if accounts.is_empty() && others.is_empty() {
             return match self.unreadable {
                 0 => Resolution::Unknown,
@@ -398,7 +400,7 @@ impl DirectorySnapshot {
         Resolution::Local(tenant, routes)
     }
 
-    /// The route to an address outside the tenant that is being expanded. `None` for an address literal.
+    /// The delivery route to an alias target that belongs to another tenant or another server. `None` for an address literal.
     fn route_outside_tenant(&self, address: &EmailAddress) -> Option<Route> {
         let name = address.domain().name()?;
         Some(match (self.routed.get(name), self.domains.get(name)) {

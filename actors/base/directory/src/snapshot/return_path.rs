@@ -54,8 +54,8 @@ impl DirectorySnapshot {
                 domain: to.clone(),
                 return_path,
             },
-            // The domain is so long that even a rewritten return path with only the message id does not fit. Keep the original
-            // return path.
+            // The domain name is so long that even the shortest rewritten return path, which holds only the message id, would exceed
+            // the length limit. Keep the original return path.
             Err(_) => route,
         }
     }
@@ -98,8 +98,8 @@ impl DirectorySnapshot {
         };
         let tenant = domain.tenant;
 
-        // Check the age of the return path against both the clock that ignores jumps (`steady`) and the system clock. After a
-        // suspicious jump of the system clock, either may be right.
+        // A rewritten return path (SRS) expires. Check its age against both the system clock and our `steady` clock, which ignores
+        // sudden jumps. After a suspicious jump of the system clock, either may be right.
         let restored = rewriter.restore(return_path.local(), node.clock.steady());
         let restored = restored.or_else(|_| rewriter.restore(return_path.local(), node.clock.timestamp()));
         let sender = match restored {

@@ -79,8 +79,8 @@ impl DirectorySnapshot {
         self.is_any_root_address(address) && self.is_owned(address) && !self.has_non_wildcard_owner(address)
     }
 
-    /// Returns `root@HOSTNAME` as a replacement for the target of an alias, if the target is root in the default domain and only
-    /// that domain's catch-all would take the mail.
+    /// If an alias points to root in the default domain, and only that domain's catch-all would take the mail, returns `root@HOSTNAME`
+    /// to use as the target instead.
     pub(super) fn root_instead_of_catch_all(&self, target: &EmailAddress) -> Option<EmailAddress> {
         if !self.is_root_in_default_domain(target) || !self.needs_catch_all(target) {
             return None;
@@ -92,7 +92,7 @@ impl DirectorySnapshot {
     }
 
     /// Returns `root@HOSTNAME` as a replacement for a recipient that is root in the default domain. Returns `None` for other
-    /// recipients, and if the recipient already leads to a chosen receiver or to another server.
+    /// recipients, and if the recipient already leads to somebody who was chosen to receive root's mail, or to another server.
     pub fn root_instead_of(&self, recipient: &EmailAddress) -> Option<EmailAddress> {
         if !self.is_root_in_default_domain(recipient) || self.is_root_address(recipient) {
             return None;
@@ -224,8 +224,8 @@ impl DirectorySnapshot {
         }
     }
 
-    /// The route that keeps mail for root in the queue, which looks up [root's receivers](Self::root_receivers) at each delivery
-    /// attempt.
+    /// The route for a message to root. It leaves the message in the queue, which looks up [who receives root's
+    /// mail](Self::root_receivers) anew at each delivery attempt.
     pub(super) fn route_to_root(&self, address: &EmailAddress) -> (EmailAddress, Route) {
         (address.clone(), Route::Tenant(self.tenant_for(address)))
     }

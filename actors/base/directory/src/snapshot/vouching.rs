@@ -39,7 +39,8 @@ pub fn has_unproven_author(screening: &Screening, sender: &ReversePath, header: 
             _ => {}
         }
     }
-    // A message that Sieve has redirected has no recorded SPF result, so use the flag that says that its return path was proven.
+    // A message that a Sieve script has redirected has no recorded SPF result. So also count the envelope sender's domain as
+    // authenticated if the flag `is_sender_proven` is set.
     if let ReversePath::Address(sender) = sender
         && screening.is_sender_proven
     {
@@ -54,9 +55,9 @@ pub fn has_unproven_author(screening: &Screening, sender: &ReversePath, header: 
 }
 
 impl DirectorySnapshot {
-    /// Keeps a forwarded message with an unauthenticated From address from passing DMARC because of this server's SPF record:
-    /// restores the original return path wherever the rewritten path would make DMARC pass. Returns the remote recipients for which
-    /// that does not help, because the original return path is in one of our domains, too.
+    /// Forwarding must not make an unauthenticated From address pass DMARC through this server's SPF record. Where the rewritten
+    /// envelope sender would have that effect, this restores the original one. Returns the remote recipients for which that does not
+    /// help, because the original is in one of our domains, too.
     pub fn avoid_vouching(&self, message: &mut Spooled, header: &[u8]) -> Vec<RecipientNumber> {
         let authors = authors_of(header);
         // For a null return path, SPF checks the HELO name, which is the host name of this server. RFC 7208 §2.4

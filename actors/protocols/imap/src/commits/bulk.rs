@@ -45,8 +45,8 @@ impl Commits {
         let mut begun = Vec::new();
         let result = self.copy_in_steps(job, &all, &mut begun).await;
 
-        // Undo a failed copy, unless this session actor was killed (the journal then cannot be locked). In that case the
-        // restarted actor deals with the copy.
+        // Undo a failed copy, unless this session actor was killed, which makes `lock_journal` fail. The restarted actor then deals
+        // with the copy.
         if result.is_err() && self.lock_journal().is_ok() {
             let undone = job.run(&self.node, begun).await;
             undone.map_err(|error| self.unconfirmed_in_cluster(commit_error(error)))?;
@@ -104,8 +104,8 @@ impl Commits {
             let step = || job.command(BulkAction::Run(number));
             let mut outcome = self.commit(step(), MAX_COPIED).await;
 
-            // When MOVE is run again after a crash of the session, `Crashed` marks the first batch that was not committed
-            // before the crash. From that batch on, propose the batches instead of looking up their old outcomes.
+            // When MOVE is run again after a crash of the session, the outcomes of its batches are only looked up. `Crashed` means that
+            // this batch was not committed before the crash, so from here on really commit the batches.
             if matches!(outcome, Err(ImapError::Crashed)) && self.lost.take().is_some() {
                 outcome = self.commit(step(), MAX_COPIED).await;
             }

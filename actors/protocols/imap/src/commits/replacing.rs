@@ -13,9 +13,9 @@ use store::{
 
 use super::quota;
 
-/// Whether REPLACE, by a login with full access, removes the old message permanently. The removal is permanent for an earlier
-/// version of a draft, which is not deleted mail, and in a full account, where only a permanent removal makes room. It is never
-/// permanent while the account is on hold. Blocks on store reads.
+/// Whether REPLACE, by a login with full access, removes the old message permanently. The removal is permanent for an earlier version
+/// of a draft, which is not deleted mail, and in an account whose quota is used up, where only a permanent removal makes room. It is
+/// never permanent while the account is under a legal hold. Blocks on store reads.
 pub(super) fn is_removal_permanent(
     view: &View,
     import: &ImportMessages,

@@ -1,5 +1,5 @@
-//! The type [`Access`], and the folder rights that a restriction can grant. The snapshot holds such values, so this module must not
-//! depend on the directory.
+//! The type [`Access`], which says what a credential may do in its account, and the folder rights that a restricted credential can
+//! have. The directory's snapshot holds `Access` values, so this module must not import the directory.
 
 use std::sync::Arc;
 
@@ -115,7 +115,7 @@ impl Access {
             .any(|sender| sender.lookup_key() == wanted)
     }
 
-    /// The addresses that a restriction names for sending. Empty for an unrestricted credential.
+    /// The addresses from which a restricted credential is allowed to send. Empty for an unrestricted credential.
     #[must_use]
     pub fn listed_senders(&self) -> &[EmailAddress] {
         self.restriction().map_or(&[], |restriction| &restriction.senders)

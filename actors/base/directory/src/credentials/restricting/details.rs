@@ -118,7 +118,7 @@ impl RestrictionDetails {
         for address in senders {
             let is_allowed =
                 snapshot.may_send_as(account, address) || snapshot.tolerates_sender(account, address);
-            // While the tenant is being loaded, an unknown address may still be the account's.
+            // While the tenant's records are still being loaded, an address that is not found may nevertheless belong to the account.
             if is_allowed || !snapshot.is_loaded(tenant) {
                 self.send_from.push(address.to_string());
             } else {

@@ -206,15 +206,15 @@ impl DirectorySnapshot {
             return counts;
         };
 
-        // Count the overdue accounts as if nobody were exempt. Deadlines are then in the same order as account ids, which begin
-        // with the creation time, so a binary search is enough.
+        // First count the accounts that are overdue to set up a second factor as if nobody were exempt. Deadlines then have the same
+        // order as account ids, which begin with the creation time, so a binary search is enough.
         let mut strict = rule.clone();
         strict.exemptions.clear();
         counts.overdue = self.count_oldest(tenant, AccountSet::WithoutSecondFactor, |id| {
             strict.deadline(id).is_some_and(|deadline| deadline <= now)
         });
 
-        // Correct the counts for the accounts that are exempt now.
+        // Correct the counts for the accounts that are currently exempt from having a second factor.
         for &id in rule.exemptions.keys() {
             if !rule.exempts(id, now) || self.tenant(id) != Some(tenant) || self.is_suspended(id) {
                 continue;

@@ -13,8 +13,8 @@ use super::{Edit, SortedSet, Visits, hash};
 const SUFFIX_BYTES: usize = 8;
 /// The most substrings of the search terms that one search looks up in the suffix index.
 const MAX_LOOKUPS_PER_SEARCH: usize = 16;
-/// A search alternates between scanning the address list and reading the inverted index. It reads this many index entries
-/// (postings) for each scanned address, which takes about as long as the caller's test of that address.
+/// A search alternates between scanning the address list and reading the inverted index, and uses whichever finishes first. It reads
+/// this many index entries (postings) for each scanned address, so that both methods get about equal time.
 const POSTINGS_PER_ENTRY: usize = 16;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -26,7 +26,7 @@ pub(super) struct Entry {
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Posting {
-    /// The hash of the entry's normalised address. It decides most comparisons, so that they need not dereference `entry`.
+    /// The hash of the entry's normalised address. Comparing hashes first saves most comparisons from dereferencing `entry`.
     key_hash: u64,
     entry: Arc<Entry>,
 }
@@ -71,7 +71,8 @@ impl AddressList {
         for (start, _) in word.trim_end().char_indices() {
             let suffix = first_bytes(word.split_at(start).1, 0);
             let has_changed = self.suffixes.edit(edit, (suffix, word_hash));
-            // The index has either all suffixes of a word or none. So if the first suffix needed no change, the others need none.
+            // The index has either all suffixes of a word or none. So if adding or removing the word's first suffix changed nothing,
+            // the other suffixes can be skipped.
             if start == 0 && !has_changed {
                 return;
             }

@@ -35,9 +35,9 @@ enum Referrer {
 pub(super) struct References {
     /// Pairs of the hash of a target's normalised address and a record that names the target.
     by_target: SortedSet<(u64, Referrer)>,
-    /// The target addresses (of aliases, for example) that are not themselves an account, alias or list. They are written as
-    /// `domain@local`, so that they sort by domain. Only such a target can resolve to another address, through a `+tag`, an alias
-    /// domain, a wildcard or a catch-all.
+    /// The addresses that aliases and similar records point to, but that are not themselves an account, alias or list. Only such an
+    /// address can resolve to a different one: through a `+tag`, an alias domain, a wildcard or a catch-all. They are written as
+    /// `domain@local`, so that they sort by domain.
     unowned: SortedSet<Box<str>>,
 }
 
@@ -135,8 +135,8 @@ impl DirectorySnapshot {
         self.index.visits.count(referrers).collect()
     }
 
-    /// The records that may name the address `key` in any spelling: with a tag, or in an alias domain. If `key` is a wildcard
-    /// pattern, the records that may name an address which matches the pattern.
+    /// The aliases, groups, catch-alls and send-as rights that may refer to the address `key` in any spelling: with a tag, or in an
+    /// alias domain. If `key` is a wildcard pattern, the records that may name an address which matches the pattern.
     fn referrers(&self, key: &str) -> BTreeSet<&Referrer> {
         let Some((local, main)) = split_key(key) else {
             return BTreeSet::new();
@@ -251,7 +251,7 @@ impl DirectorySnapshot {
             }
         }
 
-        // Resolve each collected alias, and keep it if it reaches nobody else.
+        // Resolve each of the aliases found above, and keep only those that deliver to nobody but this account.
         let mut aliases = Vec::new();
         for key in reached {
             if matches!(self.addresses.get(key), Some(AddressOwner::Alias(_)))
