@@ -1,9 +1,9 @@
 //! Keys, and the tables of records that they belong to.
 //!
 //! Every key begins with the tenant (4 bytes), the partition (2 bytes) and a letter for the kind of record. Numbers are
-//! big-endian, so that keys sort by them. An account and its mailboxes are in the partition of the account; a message in the
-//! spool is in the partition of the node that accepted it. Records of a tenant as a whole are in partition 0, and records that
-//! must be unique over all tenants belong to tenant 0.
+//! big-endian, so that keys sort by them. An account and its mailboxes are in the partition of the account; a message in the mail
+//! queue (spool) is in the partition of the node that accepted it. Records of a tenant as a whole are in partition 0, and records
+//! that must be unique over all tenants belong to tenant 0.
 
 pub mod access;
 pub mod acme;
@@ -71,7 +71,8 @@ use crate::record::{
     spool::RecipientNumber,
 };
 
-/// Returns all tables of records. Salvage drops the records of any other table, except for message data.
+/// Returns all tables of records. The recovery of a damaged store ("salvage") drops the records of any table that is not listed
+/// here, except for message data.
 pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
     let modules = [
         access::TABLES,
@@ -119,10 +120,11 @@ pub(crate) fn all_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
     modules.into_iter().flatten().copied()
 }
 
-/// The keyspaces of the store. The engine fixes a keyspace's options when it creates the keyspace.
+/// The keyspaces of the store, which are separate sets of keys, like column families. The key-value engine fixes a keyspace's
+/// options when it creates the keyspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Keyspace {
-    /// The sequence number of the newest command.
+    /// The keyspace with the sequence number of the newest committed command.
     Meta,
     /// Tenants, domains, accounts, aliases, bans.
     Directory,
@@ -134,7 +136,7 @@ pub enum Keyspace {
     Blob,
     /// The delivery history of messages, and the audit log.
     Trail,
-    /// The stored outcomes that make commands idempotent.
+    /// The stored outcomes of commands, by which a repeated command gets the same answer and is not applied twice.
     Once,
     /// The immutable IMAP summary (envelope and body structure) of each message in a mailbox, and other records such as calendar
     /// events and contacts.
@@ -243,29 +245,32 @@ impl Damaged {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Partition(u16);
 
-/// How many partitions a tenant has. This number is part of the store format.
+/// Into how many parts ("partitions") a tenant's keys are divided. This number is part of the store format.
 const PARTITIONS_PER_TENANT: u16 = 256;
 
 /// The pseudo-tenant of records that belong to the whole server, or must be unique over all tenants.
 pub const SYSTEM_TENANT: TenantId = TenantId::new(0);
 
 impl Partition {
-    /// The partition for records that belong to a tenant as a whole, and not to one account or node.
+    /// The partition (one of the 256 parts of a tenant's keys) for records that belong to a tenant as a whole, and not to one
+    /// account or node.
     pub const OF_TENANT: Self = Self(0);
 
-    /// The partition of an account and its mailboxes.
+    /// Returns the partition (one of the 256 parts of a tenant's keys) that holds an account and its mailboxes.
     #[must_use]
     pub fn of_account(account: AccountId) -> Self {
         Self((crc32fast::hash(account.as_bytes()) % u32::from(PARTITIONS_PER_TENANT)) as u16)
     }
 
-    /// The partition of a message in the spool.
+    /// Returns the partition (one of the 256 parts of a tenant's keys) that holds a queued message: that of the node that
+    /// accepted it.
     #[must_use]
     pub const fn of_message(message: MessageId) -> Self {
         Self::of_node(message.id().node())
     }
 
-    /// The partition of the messages that a node has accepted, and of the node's maintenance job.
+    /// Returns the partition (one of the 256 parts of a tenant's keys) that holds the messages that a cluster node has accepted,
+    /// and that node's maintenance job.
     #[must_use]
     pub const fn of_node(node: NodeId) -> Self {
         Self(node.get() % PARTITIONS_PER_TENANT)

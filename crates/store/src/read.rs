@@ -1,6 +1,7 @@
-//! Queries on a [`View`]. They may touch the disk and block.
+//! Queries on a [`View`], which is a snapshot of the store. Queries may touch the disk and block.
 //!
-//! A query for a list leaves damaged records out and reports them. A query for one record returns [`ReadError::Damaged`].
+//! A query for a list leaves damaged records out, and counts and logs them. A query for one record that is damaged returns
+//! [`ReadError::Damaged`].
 
 pub mod access;
 pub mod audit;
@@ -84,7 +85,7 @@ pub fn blob(view: &View, tenant: TenantId, id: BlobId) -> Result<BlobRef, ReadEr
     }
 }
 
-/// Reads the record at a key. A damaged record is reported, and counts as absent.
+/// Reads the record at a key. A damaged record is counted and logged, and then treated as absent.
 pub(crate) fn undamaged<R: Record>(view: &View, key: &Key) -> Result<Option<R>, StoreError> {
     match record(view, key) {
         Ok(record) => Ok(record),

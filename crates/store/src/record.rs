@@ -207,7 +207,8 @@ pub fn encode<R: Record>(record: &R) -> Result<Bytes, RecordError> {
 fn append_checksum(mut octets: Vec<u8>) -> Bytes {
     let checksum = crc32fast::hash(&octets);
     octets.extend_from_slice(&checksum.to_be_bytes());
-    // Copy the bytes to drop spare capacity: the engine's memtable keeps this allocation, but counts only its length.
+    // Copy the bytes to drop spare capacity: the storage engine keeps this allocation in its write buffer (memtable), but counts
+    // only the length towards that buffer's size.
     Bytes::copy_from_slice(&octets)
 }
 
@@ -224,8 +225,8 @@ pub fn decode<R: Record>(octets: &[u8]) -> Result<R, RecordError> {
     }
 }
 
-/// Extracts the field `summary` from an encoded [`MessageSummary`](mailbox::MessageSummary) without copying it. The outer `None`
-/// means that the record is damaged.
+/// Extracts the field `summary` from an encoded [`MessageSummary`](mailbox::MessageSummary) without copying it. Returns `None` if
+/// the record is damaged, and `Some(None)` if the field is absent.
 pub(crate) fn decode_summary(mut octets: Bytes) -> Option<Option<Bytes>> {
     type BorrowedSummaryFields<'r> = (&'r [u8], mailbox::Parsed, Option<&'r [u8]>);
     let fields = verify_and_get_fields(&octets, mailbox::MessageSummary::VERSION).ok()?;

@@ -10,7 +10,8 @@ use super::{
 use crate::record::access::{AccessHistory, Grant, Passkeys, SecondFactor, StoredCredential};
 
 tables! {
-    /// Tokens and sessions, by id. Those of operators without an account belong to [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
+    /// API tokens and web sessions, by id. Those of server-wide administrators who have no account belong to
+    /// [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
     CREDENTIALS: Table<String, StoredCredential> = (Directory, b'C');
     /// The roles of administrators, by the id of the account.
     ROLES: Table<String, Grant> = (Directory, b'R');
@@ -22,8 +23,8 @@ tables! {
     ACCESS_HISTORIES: Table<String, AccessHistory> = (Directory, b'H');
 }
 
-/// Returns the tables of which the server keeps a summary in memory, to decide who may log in and whether a credential is still
-/// valid.
+/// Returns the tables whose essential facts the server caches in memory, to decide who may log in and whether a credential is
+/// still valid.
 pub(crate) fn credential_validity_tables() -> [TableId; 7] {
     [
         *ACCESS_EPOCHS,

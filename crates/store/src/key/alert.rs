@@ -4,7 +4,7 @@ use super::{Table, tables};
 use crate::record::alert::{AlertSilence, SavedAlerts};
 
 tables! {
-    /// The open alerts, in a single record with an empty name.
+    /// The monitoring alerts that are currently open, in a single record with an empty name.
     ALERTS: Table<String, SavedAlerts> = (Spool, b'N');
     /// Silences, which suppress the notifications of alerts, by the name of an alert or by a prefix of alert names.
     SILENCES: Table<String, AlertSilence> = (Spool, b'S');

@@ -4,6 +4,7 @@ use super::{Table, tables};
 use crate::record::api::IdempotentRequest;
 
 tables! {
-    /// Idempotent requests, by a hash of their credential and their idempotency key.
+    /// The REST requests that came with an idempotency key, with their responses, by a hash of the request's credential and that
+    /// key.
     IDEMPOTENT_REQUESTS: Table<String, IdempotentRequest> = (Trail, b'i');
 }

@@ -38,7 +38,8 @@ pub fn upload(tenant: TenantId, blob: BlobId) -> Key {
     UPLOADS.key(tenant, partition_of_chunks(blob), &[blob.as_bytes()])
 }
 
-/// Returns the partition of a blob's chunks, which is that of the node that wrote them.
+/// Returns the partition (section of the tenant's keys) that holds a blob's chunks. It is the partition of the cluster node that
+/// wrote the chunks.
 const fn partition_of_chunks(blob: BlobId) -> Partition {
     Partition::of_message(message::id::MessageId::new(blob.id()))
 }

@@ -1,5 +1,5 @@
-//! Keys of the records about objects in a bucket. Each object is in one of three tables, from before its upload until after its
-//! deletion.
+//! Keys of the records about objects in an S3 bucket. From before its upload until after its deletion, each object is in one of
+//! three tables: pending, in use, or unused.
 
 use message::{
     id::{BlobId, Id, TenantId},
@@ -10,12 +10,12 @@ use super::{Key, Partition, SYSTEM_TENANT, Table, tables};
 use crate::record::bucket::{BucketUsage, CHUNKS_PER_OBJECT, ObjectName, OwnClaim, StoredObject};
 
 tables! {
-    /// Objects whose upload has begun.
+    /// The S3 objects whose upload has begun and is not finished, by the id of the upload.
     PENDING_OBJECTS: Table<Id, ObjectName> = (Blob, b'p');
-    /// Objects that are in use, by blob and first chunk.
+    /// The S3 objects that hold message data and are in use, by blob and first chunk.
     OBJECTS: Table<(BlobId, u32), StoredObject> = (Blob, b'o');
-    /// Objects to delete, by the time since which they are unused. These records are in the system tenant, which is never
-    /// erased.
+    /// The S3 objects that are to be deleted, by the time since which they are unused. These records are in the system tenant,
+    /// which is never erased.
     UNUSED_OBJECTS: Table<(Timestamp, Id), ObjectName> = (Blob, b'x');
     /// The number and total size of the objects in [`OBJECTS`].
     BUCKET_USAGE: Table<(), BucketUsage> = (Blob, b's');

@@ -4,8 +4,9 @@ use super::{Table, tables};
 use crate::record::cluster::{Roster, SharedSettings};
 
 tables! {
-    /// The cluster's members in a single record, so that each change of the members is one compare and swap.
+    /// The list of the cluster's members. It is a single record, so that each change of membership is one compare-and-swap.
     ROSTER: Table<String, Roster> = (Spool, b'K');
-    /// The cluster's shared settings in a single record, so that a reload is one command.
+    /// The settings that all nodes of the cluster share. They are a single record, so that a reload of the configuration changes
+    /// them in one transaction.
     SHARED_SETTINGS: Table<String, SharedSettings> = (Spool, b'Z');
 }

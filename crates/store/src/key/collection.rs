@@ -1,5 +1,5 @@
-//! Keys of collections (calendars, address books and file folders) and their items. A collection is addressed like a mailbox, but
-//! has tables of its own, so that no code that reads mail can find a collection.
+//! Keys of collections (calendars, address books and file folders) and their items. A collection has the same type of id as a
+//! mailbox, but has tables of its own, so that no code that reads mail can find a collection.
 
 use message::id::{AccountId, MailboxId, TenantId};
 
@@ -13,37 +13,37 @@ use crate::record::{
 };
 
 tables! {
-    /// The collections that each account owns or has access to.
+    /// The collections (calendars, address books and file folders) that each account owns or has access to.
     COLLECTION_LISTS: Table<AccountId, CollectionList> = (Mailbox, b'H');
-    /// Names, properties and shares of collections.
+    /// The name, properties and sharing of each collection (calendar, address book or file folder).
     COLLECTIONS: Table<MailboxId, CollectionRow> = (Mailbox, b'C');
-    /// Counters of collections.
+    /// The counters of each collection (calendar, address book or file folder), such as its MODSEQ and its number of items.
     COLLECTION_STATES: Table<MailboxId, CollectionState> = (Mailbox, b'K');
-    /// Tombstones of deleted collections whose items are not removed yet.
+    /// Tombstones of deleted collections (calendars, address books and file folders) whose items are not removed yet.
     COLLECTION_TOMBSTONES: Table<MailboxId, CollectionTombstone> = (Mailbox, b'Z');
-    /// The items of collections, by collection and item id.
+    /// The items (events, tasks, contacts, notes and files) of all collections, by collection and item id.
     ITEMS: Table<(MailboxId, Uid), Item> = (Summary, b'i');
-    /// The index of items by folder and name.
+    /// The index of a collection's items (such as events, contacts or files) by parent folder and name.
     ITEM_NAMES: Table<(MailboxId, Uid, String), IndexedItem> = (Summary, b'n');
     /// The index of items by their iCalendar or vCard UID.
     ITEM_UIDS: Table<(MailboxId, String), IndexedItem> = (Summary, b'u');
-    /// The index of items by the MODSEQ of their last change.
+    /// The index of a collection's items (such as events, contacts or files) by the MODSEQ of their last change.
     ITEM_CHANGES: Table<(MailboxId, ModSeq), IndexedItem> = (Summary, b'c');
-    /// Records of removed items, by collection and the MODSEQ of the removal.
+    /// Records of removed items (such as events, contacts or files), by collection and the MODSEQ of the removal.
     REMOVED_ITEMS: Table<(MailboxId, ModSeq), RemovedItem> = (Summary, b'r');
     /// WebDAV locks, by the id of their collection.
     LOCKS: Table<String, FileLocks> = (Mailbox, b'L');
     /// ActiveSync devices, by the id of their account, `/` and a keyed hash of the device id. Older records have the device id
     /// itself.
     DEVICES: Table<String, Device> = (Mailbox, b'V');
-    /// Rooms and resources, by the id of their account.
+    /// The rooms and other resources that can be booked for meetings, by the id of their account.
     RESOURCES: Table<String, Bookable> = (Mailbox, b'B');
     /// WebDAV Push subscriptions, by the id of their collection.
     PUSH_SUBSCRIPTIONS: Table<String, PushSubscriptions> = (Mailbox, b'P');
-    /// The key with which a tenant's push messages are signed, under the name `vapid`.
+    /// The VAPID key with which a tenant's Web Push messages are signed, under the name `vapid`.
     PUSH_KEYS: Table<String, PushKey> = (Mailbox, b'Q');
-    /// The addresses that accounts have written to, by the id of the account, `/` and two hexadecimal digits of the address's
-    /// digest.
+    /// Hashes of the addresses that each account has written to. A record is named by the id of the account, `/`, and the two
+    /// hexadecimal digits that select which of the account's hashes it holds.
     CORRESPONDENTS: Table<String, Correspondents> = (Mailbox, b'W');
 }
 

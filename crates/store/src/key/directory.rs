@@ -16,11 +16,11 @@ use crate::record::{
 tables! {
     /// The record of each tenant, with its name.
     TENANTS: Table<(), Tenant> = (Directory, b't');
-    /// Names of tenants, unique over all tenants.
+    /// The records that reserve each tenant's name, so that the name is unique on the server.
     TENANT_NAMES: Table<String, Claim> = (Directory, b'n');
     /// The domains of each tenant, by name.
     DOMAINS: Table<DomainName, Domain> = (Directory, b'd');
-    /// Names of domains, unique over all tenants.
+    /// The records that reserve each domain's name for one tenant, so that no two tenants have the same domain.
     DOMAIN_NAMES: Table<DomainName, Claim> = (Directory, b'e');
     /// The accounts of each tenant, by id.
     ACCOUNTS: Table<AccountId, Account> = (Directory, b'a');
@@ -30,9 +30,9 @@ tables! {
     /// Members of mailing lists, by the id of the list, a slash and [`member_number`](message::list::member_number).
     LIST_MEMBERS: Table<String, ListMember> = (Directory, b'M');
     /// Marker records of mailing list posts that were held for a moderator, by the id of the message. The background cleanup
-    /// (sweeper) removes the markers of posts that have left the spool.
+    /// removes the markers of posts that have left the mail queue.
     HELD_POSTS: Table<String, HeldPostMark> = (Spool, b'P');
-    /// The secret for SCRAM salts of unknown accounts.
+    /// The secret from which fake SCRAM salts are derived for login names that do not exist, so that a login reveals no accounts.
     DECOY_KEYS: Table<(), DecoyKey> = (Directory, b'k');
     /// Banned networks.
     BANS: Table<Network, Ban> = (Directory, b'b');
@@ -76,7 +76,7 @@ pub fn address(tenant: TenantId, lookup_key: &str) -> Key {
     ADDRESSES.key(tenant, Partition::OF_TENANT, &[lookup_key.as_bytes()])
 }
 
-/// Returns the key of the secret for SCRAM salts of unknown accounts.
+/// Returns the key of the record with the secret from which fake SCRAM salts are derived for login names that do not exist.
 #[must_use]
 pub fn decoy_key() -> Key {
     DECOY_KEYS.key(SYSTEM_TENANT, Partition::OF_TENANT, &[])

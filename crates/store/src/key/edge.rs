@@ -5,6 +5,7 @@ use super::{Table, tables};
 use crate::record::edge::Edge;
 
 tables! {
-    /// Edge servers, by the IP address at which this server connects to them.
+    /// The edges (rented servers that lend their public IP address to this server), by the IP address at which this server
+    /// connects to them.
     EDGES: Table<String, Edge> = (Spool, b'G');
 }

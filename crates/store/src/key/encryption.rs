@@ -3,14 +3,14 @@
 use super::{Key, SYSTEM_TENANT, Table, tables, tenant::ONLY};
 use crate::record::encryption::{EncryptionMark, WrappedKey};
 
-/// The name of the record with the root key, wrapped by the master key.
+/// The name of the record that holds the store's root encryption key, encrypted ("wrapped") with the master key.
 pub const MASTER: &str = "master";
-/// The name of the record with the root key, wrapped by the recovery key.
+/// The name of the record that holds the store's root encryption key, encrypted ("wrapped") with the recovery key.
 pub const RECOVERY: &str = "recovery";
 /// The name of the marker record that says that the store encrypts ("seals") its records as well as its message data.
 pub const SEALED: &str = "sealed";
-/// The name of the marker record that says that encryption is complete: all data from before the marker [`SEALED`] has been
-/// encrypted too.
+/// The name of the marker record that says that encryption is complete: the data that was stored before the encryption of records
+/// began (see [`SEALED`]) has been encrypted too.
 pub const COMPLETE: &str = "complete";
 
 tables! {

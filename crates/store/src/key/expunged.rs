@@ -13,7 +13,7 @@ tables! {
     EXPUNGED: Table<String, ExpungedMessage> = (Summary, b'X');
     /// Deleted mailboxes whose messages are to be kept for undelete, by the id of the mailbox.
     KEPT_MAILBOXES: Table<String, KeptMailbox> = (Summary, b'Y');
-    /// A server-wide marker record. While it exists, deleted messages are kept for undelete.
+    /// A server-wide marker record. While it exists, deleted messages are kept for a while, so that users can restore them.
     KEEPS_EXPUNGED: Table<String, KeepsExpunged> = (Directory, b'u');
 }
 

@@ -4,7 +4,7 @@ use super::{Table, tables};
 use crate::record::inbound::{GreylistBucket, InboundPolicy};
 
 tables! {
-    /// Each tenant's policy for mail that fails a check, under [`ONLY`](super::tenant::ONLY).
+    /// Each tenant's policy for incoming mail that fails a check, under the empty name [`ONLY`](super::tenant::ONLY).
     INBOUND_POLICIES: Table<String, InboundPolicy> = (Directory, b'I');
     /// The greylist, in [`SYSTEM_TENANT`](super::SYSTEM_TENANT), by the number of the hash bucket.
     GREYLIST: Table<String, GreylistBucket> = (Trail, b'g');

@@ -22,7 +22,7 @@ tables! {
     TENANT_STATES: Table<(), TenantState> = (Mailbox, b't');
     /// Usage, limits and counters of accounts.
     ACCOUNT_STATES: Table<AccountId, AccountState> = (Mailbox, b'a');
-    /// The index of mailboxes by account and name.
+    /// The index that leads from an account and a mailbox name to the mailbox's id.
     NAMES: Table<(AccountId, MailboxName), Named> = (Mailbox, b'n');
     /// Names and owners of mailboxes.
     MAILBOXES: Table<MailboxId, Mailbox> = (Mailbox, b'x');
@@ -30,23 +30,23 @@ tables! {
     STATES: Table<MailboxId, MailboxState> = (Mailbox, b's');
     /// The messages in mailboxes, by mailbox and UID.
     MESSAGES: Table<(MailboxId, Uid), MailboxMessage> = (Mailbox, b'm');
-    /// The immutable summary of each message: envelope, body structure and header fields.
+    /// The immutable IMAP summary of each message, by mailbox and UID: its envelope, body structure and header fields.
     SUMMARIES: Table<(MailboxId, Uid), MessageSummary> = (Summary, b'm');
-    /// The keywords of mailboxes.
+    /// The list of IMAP keywords (custom flags) that each mailbox has.
     KEYWORDS: Table<MailboxId, Keywords> = (Mailbox, b'k');
-    /// The index of messages whose flags have changed.
+    /// The index of messages whose flags have changed, by mailbox, the MODSEQ of the change, and UID.
     CHANGED: Table<(MailboxId, ModSeq, Uid), ChangeMark> = (Mailbox, b'c');
     /// The UIDs of expunged messages, by mailbox and the MODSEQ of the expunge.
     VANISHED: Table<(MailboxId, ModSeq), Vanished> = (Mailbox, b'v');
-    /// Subscriptions of accounts.
+    /// The mailbox names that each account is subscribed to in IMAP.
     SUBSCRIPTIONS: Table<AccountId, Subscriptions> = (Mailbox, b'u');
     /// The access control list of each mailbox.
     ACLS: Table<MailboxId, Acl> = (Mailbox, b'l');
     /// The mailboxes that are shared with each account.
     SHARED: Table<AccountId, SharedMailboxes> = (Mailbox, b'h');
-    /// Metadata of accounts.
+    /// The IMAP METADATA entries (RFC 5464) of each account.
     ACCOUNT_METADATA: Table<AccountId, Metadata> = (Mailbox, b'd');
-    /// Metadata of mailboxes.
+    /// The IMAP METADATA entries (RFC 5464) of each mailbox.
     MAILBOX_METADATA: Table<MailboxId, Metadata> = (Mailbox, b'e');
     /// For each mailbox, the UID up to which messages were reported as `\Recent`.
     RECENT_MARKS: Table<MailboxId, RecentMark> = (Mailbox, b'r');
@@ -68,7 +68,7 @@ pub fn account_state(tenant: TenantId, account: AccountId) -> Key {
     ACCOUNT_STATES.key(tenant, Partition::of_account(account), &[account.as_bytes()])
 }
 
-/// Returns the key of an account's subscriptions.
+/// Returns the key of the record with the mailbox names that an account is subscribed to.
 pub(crate) fn subscriptions_key(tenant: TenantId, account: AccountId) -> Key {
     SUBSCRIPTIONS.key(tenant, Partition::of_account(account), &[account.as_bytes()])
 }
@@ -131,12 +131,12 @@ impl MailboxKey {
         table.key(self.tenant, partition, &[self.mailbox.as_bytes(), first, second])
     }
 
-    /// The keys of all records of this mailbox in a table.
+    /// Returns the range of keys of all this mailbox's records in `table`.
     pub(crate) fn range_in(&self, table: &TableId) -> KeyRange {
         self.build_key_in(table, [&[], &[]]).into_range()
     }
 
-    /// The keys of the messages with these UIDs in a table.
+    /// Returns the range of keys in `table` that belong to this mailbox's messages with these UIDs.
     pub(crate) fn uid_range_in(&self, table: &TableId, uids: &RangeInclusive<Uid>) -> KeyRange {
         let key = |uid: &Uid| self.build_key_in(table, [&uid.get().to_be_bytes(), &[]]).bytes;
         let first = key(uids.start());
@@ -162,7 +162,7 @@ impl MailboxKey {
         self.build_key_in(&MESSAGES, [&uid.get().to_be_bytes(), &[]])
     }
 
-    /// Returns the key of the summary of the message with this UID.
+    /// Returns the key of the IMAP summary (envelope, body structure and header fields) of the message with this UID.
     #[must_use]
     pub fn summary(&self, uid: Uid) -> Key {
         self.build_key_in(&SUMMARIES, [&uid.get().to_be_bytes(), &[]])

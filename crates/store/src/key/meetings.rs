@@ -6,7 +6,7 @@ use super::{Table, tables};
 use crate::record::meetings::{FormerAddress, MeetingRecord};
 
 tables! {
-    /// Each account's record of each meeting, by [`meeting_name`].
+    /// What the server remembers about each meeting of each account, apart from the calendar's copy, by [`meeting_name`].
     MEETINGS: Table<String, MeetingRecord> = (Summary, b'E');
     /// The former addresses of renamed accounts, by [`former_address_prefix`] and the id of the account.
     FORMER_ADDRESSES: Table<String, FormerAddress> = (Summary, b'R');
@@ -18,7 +18,8 @@ pub fn meeting_name(account: AccountId, uid: &str) -> String {
     format!("{account}/{}", hash_as_hex(uid))
 }
 
-/// Returns the prefix of the names of all records for a former address: a hash of the address, and a slash.
+/// Returns the prefix of the names of all records for an address that accounts had before they were renamed: a hash of the
+/// address, and a slash.
 #[must_use]
 pub fn former_address_prefix(address: &EmailAddress) -> String {
     format!("{}/", hash_as_hex(&address.lookup_key()))

@@ -6,7 +6,7 @@ use super::{Table, tables};
 use crate::record::mirror::{Mirror, UIDS_PER_RECORD, UniqueIds};
 
 tables! {
-    /// The migration state of each mirrored account, by the id of the account.
+    /// The migration state of each account whose mail is copied ("mirrored") from another server, by the id of the account.
     MIRRORS: Table<String, Mirror> = (Summary, b'M');
     /// The POP3 unique-ids that migrated messages had on the other server, by [`unique_ids_name`].
     UNIQUE_IDS: Table<String, UniqueIds> = (Summary, b'P');

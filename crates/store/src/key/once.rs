@@ -6,7 +6,8 @@ use super::{Key, Partition, SYSTEM_TENANT, Table, tables};
 use crate::record::outcome::Outcome;
 
 tables! {
-    /// The outcomes of commands, by command id. Ids begin with their time, so the oldest outcomes come first.
+    /// The stored outcome of each committed command, by command id, so that a repeated command gets the same answer. Ids begin
+    /// with a timestamp, so the oldest outcomes come first.
     RESULTS: Table<CommandId, Outcome> = (Once, b'r');
 }
 

@@ -9,8 +9,9 @@ tables! {
     /// Addresses to which a tenant sends no mail, by
     /// [`EmailAddress::lookup_key`](message::address::EmailAddress::lookup_key).
     SUPPRESSIONS: Table<String, Suppression> = (Spool, b's');
-    /// Sites that have throttled this server, by name, and sites that block this server, by `blocked/` and name. These records
-    /// belong to the whole server, so use [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
+    /// The backoff state for destination mail providers ("sites"). A provider that has throttled this server is stored under its
+    /// name, and one that blocks this server under `blocked/` and its name. These records belong to the whole server, so use
+    /// [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
     SITE_LIMITS: Table<String, SiteLimit> = (Spool, b'l');
     /// The local IP addresses from which mail was sent, in [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
     SOURCE_ADDRESSES: Table<String, SourceAddress> = (Spool, b'w');

@@ -14,17 +14,17 @@ use crate::record::{
 };
 
 tables! {
-    /// The profiles of those accounts that have one.
+    /// The profile (full name, groups and the like) of each account that has one.
     PROFILES: Table<AccountId, Profile> = (Mailbox, b'p');
     /// Accounts that can be undeleted.
     DELETED_ACCOUNTS: Table<AccountId, DeletedAccount> = (Directory, b'D');
     /// Each user's private `\Seen` flags in the shared mailboxes of a group, by the id of the group, a slash, and the id of the
     /// user.
     OWN_SEEN: Table<String, OwnSeen> = (Mailbox, b'o');
-    /// Alias domains, by their name.
+    /// Alias domains, whose addresses stand for those of another domain, by their name.
     ALIAS_DOMAINS: Table<String, AliasDomain> = (Directory, b'A');
-    /// Allowlists and denylists of senders: by the id of an account, or under [`ONLY`](super::tenant::ONLY) for a tenant. The
-    /// server-wide lists belong to [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
+    /// Allowlists and denylists of senders: by the id of an account, or under the empty name [`ONLY`](super::tenant::ONLY) for a
+    /// tenant. The server-wide lists belong to [`SYSTEM_TENANT`](super::SYSTEM_TENANT).
     SENDER_RULES: Table<String, SenderRules> = (Directory, b'r');
     /// Server-wide Sieve scripts, by name.
     GLOBAL_SCRIPTS: Table<String, GlobalScript> = (Directory, b'G');
@@ -48,8 +48,9 @@ pub fn own_seen(tenant: TenantId, group: AccountId, reader: AccountId) -> Key {
     OWN_SEEN.named(tenant, &format!("{group}/{reader}"))
 }
 
-/// Whether a key belongs to an alias domain, a list of allowed or denied senders, a global script, or a rule on second factors or
-/// self-service. These records are cached in memory, so their changes must be published on the change feed.
+/// Whether a key belongs to an alias domain, a list of allowed or denied senders, a server-wide Sieve script, or a tenant's rule
+/// on second factors or on self-service features. These records are cached in memory, so each change must be announced to the
+/// subscribers of the store's change notifications.
 pub(crate) fn is_policy_key(key: &Key) -> bool {
     ALIAS_DOMAINS.has(key)
         || SENDER_RULES.has(key)

@@ -6,6 +6,6 @@ use crate::record::recovery::{DailyCount, Recovery};
 tables! {
     /// Each account's recovery address and reset links, by the id of the account.
     RECOVERIES: Table<String, Recovery> = (Directory, b'V');
-    /// A tenant's daily counts of mailed links, by their kind: `confirmations` or `resets`.
+    /// How many links for password recovery a tenant has mailed today, by the kind of link: `confirmations` or `resets`.
     RECOVERY_COUNTS: Table<String, DailyCount> = (Directory, b'W');
 }

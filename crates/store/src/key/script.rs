@@ -6,9 +6,9 @@ use super::{Key, Partition, Table, tables};
 use crate::record::script::{MailRules, ScriptList, ScriptSource};
 
 tables! {
-    /// The names of the scripts of each account.
+    /// The names of each account's Sieve scripts.
     SCRIPT_LISTS: Table<AccountId, ScriptList> = (Mailbox, b'S');
-    /// Scripts, by account and name.
+    /// The source texts of Sieve scripts, by account and script name.
     SCRIPTS: Table<(AccountId, String), ScriptSource> = (Mailbox, b'T');
     /// The mail rules of each account that has any.
     MAIL_RULES: Table<AccountId, MailRules> = (Mailbox, b'R');

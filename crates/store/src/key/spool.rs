@@ -1,4 +1,5 @@
-//! Keys of the spool: messages, their recipients, and the due index.
+//! Keys of the spool (the mail queue): its messages, their recipients, and the index of recipients by the time of their next
+//! delivery attempt.
 
 use message::{
     address::DomainName,
@@ -12,17 +13,18 @@ use crate::record::spool::{
 };
 
 tables! {
-    /// Messages with pending recipients.
+    /// The queued messages, each of which has at least one recipient that is not delivered yet.
     MESSAGES: Table<MessageId, SpoolMessage> = (Spool, b'm');
-    /// Pending recipients.
+    /// The recipients of queued messages that are not delivered yet, by message and recipient number.
     RECIPIENTS: Table<(MessageId, RecipientNumber), SpoolRecipient> = (Spool, b'r');
-    /// The due index, which lists the scheduled recipients by destination, priority and due time.
+    /// The "due index": all queued recipients that are not on hold, sorted by destination, priority and time of the next delivery
+    /// attempt.
     DUE: Table<DueKey, Due> = (Spool, b'q');
-    /// The pauses of remote domains whose servers cannot be reached.
+    /// The backoff ("pause") for each remote domain whose mail servers cannot be reached.
     PAUSES: Table<DomainName, Pause> = (Spool, b'p');
 }
 
-/// Returns the key of the pause of deliveries to a remote domain.
+/// Returns the key of the record that pauses deliveries to an unreachable remote domain.
 #[must_use]
 pub fn pause(tenant: TenantId, domain: &DomainName) -> Key {
     PAUSES.key(tenant, Partition::OF_TENANT, &[domain.as_str().as_bytes()])
@@ -41,15 +43,15 @@ pub fn recipient(tenant: TenantId, message: MessageId, recipient: RecipientNumbe
     RECIPIENTS.key(tenant, Partition::of_message(message), &parts)
 }
 
-/// The keys of all recipients of a message.
+/// Returns the range of keys of all recipients of a queued message that are not delivered yet.
 pub(crate) fn recipients_range(tenant: TenantId, message: MessageId) -> KeyRange {
     RECIPIENTS
         .key(tenant, Partition::of_message(message), &[message.as_bytes()])
         .into_range()
 }
 
-/// An entry of the due index, which lists the spool's scheduled recipients by destination, priority and time of the next delivery
-/// attempt.
+/// An entry of the "due index", which lists the queued recipients that are not on hold, sorted by destination, priority and time
+/// of the next delivery attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct DueKey {
     /// The delivery queue that serves the recipient.
@@ -58,7 +60,7 @@ pub struct DueKey {
     pub priority: Priority,
     /// When the next attempt is due.
     pub due: Timestamp,
-    /// The message in the spool.
+    /// The id of the queued message.
     pub message: MessageId,
     /// The number of the recipient within the message.
     pub recipient: RecipientNumber,
@@ -84,7 +86,7 @@ impl DueKey {
         })
     }
 
-    /// Encodes this entry as its key in the due index.
+    /// Encodes this entry as its key in the index of queued recipients by the time of their next delivery attempt.
     #[must_use]
     pub fn key(&self, tenant: TenantId) -> Key {
         let queue = self.destination.as_str().as_bytes();
@@ -99,8 +101,8 @@ impl DueKey {
         DUE.key(tenant, Partition::of_message(self.message), &parts)
     }
 
-    /// Returns the key prefix that all entries of the due index share for one delivery queue, partition and priority. In a key,
-    /// the time of the next delivery attempt follows this prefix.
+    /// Returns the key prefix for one delivery queue, storage partition and priority in the index of recipients by due time. In a
+    /// key, the time of the next delivery attempt follows this prefix.
     pub(crate) fn priority_prefix(
         tenant: TenantId,
         partition: Partition,
@@ -112,7 +114,7 @@ impl DueKey {
         bytes
     }
 
-    /// Returns the prefix of all due index keys of one queue in one partition.
+    /// Returns the key prefix for one delivery queue in one storage partition, in the index of recipients by due time.
     pub(crate) fn queue_prefix(tenant: TenantId, partition: Partition, destination: &Destination) -> Vec<u8> {
         let text = destination.as_str();
         DUE.key(tenant, partition, &[&[text.len() as u8], text.as_bytes()])

@@ -24,8 +24,8 @@ macro_rules! tables {
 }
 pub(super) use tables;
 
-/// Identifies a table by its keyspace and kind. Methods that do not depend on the record type are defined here, so that they are
-/// compiled only once.
+/// Identifies a table by its keyspace and by the letter for its kind of record. Methods that do not depend on the record type are
+/// defined here, so that they are compiled only once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TableId {
     /// The keyspace that holds the table's records.
@@ -117,7 +117,7 @@ impl<I: KeyPart, R> Table<I, R> {
 }
 
 impl<R> Table<String, R> {
-    /// The key of the record with this name.
+    /// Returns the key of a tenant's record with this name, in a table whose records are stored by name.
     #[must_use]
     pub fn named(&self, tenant: TenantId, name: &str) -> Key {
         self.key(tenant, Partition::OF_TENANT, &[name.as_bytes()])
@@ -135,7 +135,7 @@ impl<I: KeyPart, R: Record> Table<I, R> {
 
 /// A table with its types erased, so that tables of different record types fit into one list.
 pub(crate) trait AnyTable: Deref<Target = TableId> {
-    /// Checks that a row can be decoded.
+    /// Checks that a stored key and value can be decoded as a record of this table.
     fn check_row(&self, key: &[u8], value: &[u8]) -> Result<(), Damaged>;
 }
 

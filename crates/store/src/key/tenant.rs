@@ -1,4 +1,5 @@
-//! Keys of plans, usage and erasures of tenants, and of pending domains and branding.
+//! Keys of tenants' plans (limits and features), daily usage and erasure reports, and of unverified domains and the branding of
+//! login pages.
 
 use message::id::TenantId;
 
@@ -11,17 +12,18 @@ use crate::record::tenant::{
 pub const ONLY: &str = "";
 
 tables! {
-    /// Each tenant's plan, under [`ONLY`].
+    /// Each tenant's plan (its limits, features and status), under the empty name [`ONLY`].
     PLANS: Table<String, TenantPlan> = (Directory, b'T');
-    /// The last warnings that each tenant got about its limits, under [`ONLY`].
+    /// The last warnings that each tenant got about its limits, under the empty name [`ONLY`].
     NOTICES: Table<String, Notices> = (Directory, b'N');
-    /// Since when a tenant's storage is full, under [`ONLY`].
+    /// Since when mail for a tenant has been refused because its storage is full, under the empty name [`ONLY`].
     STORAGE_FULL: Table<String, StorageFull> = (Directory, b'Q');
     /// Domains whose ownership is not proven yet, by name.
     PENDING_DOMAINS: Table<String, PendingDomain> = (Directory, b'P');
     /// The branding of login pages, by domain.
     BRANDINGS: Table<String, Branding> = (Directory, b'B');
-    /// The reports on erasures of tenants, in [`SYSTEM_TENANT`], by the number of the erased tenant.
+    /// The report on each tenant whose data is being or was permanently deleted ("erased"), in [`SYSTEM_TENANT`], by the number
+    /// of that tenant.
     ERASURES: Table<String, Erasure> = (Directory, b'E');
     /// Each tenant's daily usage, by [`day_name`].
     DAYS: Table<String, DayUsage> = (Mailbox, b'D');
@@ -33,7 +35,7 @@ pub fn day_name(day: Day) -> String {
     format!("{:06}", day.0)
 }
 
-/// Returns the key of the report on a tenant's erasure.
+/// Returns the key of the report on the permanent deletion ("erasure") of a tenant's data.
 #[must_use]
 pub fn erasure(tenant: TenantId) -> Key {
     ERASURES.named(SYSTEM_TENANT, &tenant.to_string())

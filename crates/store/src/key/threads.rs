@@ -1,5 +1,5 @@
-//! Keys of the records that assign messages to threads. A tenant's records share a prefix, so that the sweeper finds those of
-//! deleted accounts.
+//! Keys of the records that assign messages to threads. A tenant's records share a prefix, so that the background cleanup finds
+//! the records of deleted accounts.
 
 use message::id::{AccountId, TenantId, ThreadId};
 
@@ -27,7 +27,7 @@ impl<R> ThreadTable<R> {
         )
     }
 
-    /// The keys of all records of an account.
+    /// Returns the range of keys of all an account's records in this thread table.
     #[must_use]
     pub fn of_account(&self, tenant: TenantId, account: AccountId) -> KeyRange {
         self.key(tenant, Partition::OF_TENANT, &[account.as_bytes()])

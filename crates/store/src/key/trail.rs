@@ -16,25 +16,26 @@ use crate::record::{
 tables! {
     /// The delivery history of messages, with one record for each event ("step"), such as the acceptance or a delivery attempt.
     STEPS: Table<TrailKey, TrailStep> = (Trail, b'h');
-    /// Records that only have an expiry time. They serve four purposes: the senders and messages that Sieve's `vacation` and
-    /// `duplicate` remember (named by the account, a slash and a digest); the messages that `queue import` has imported; accounts
-    /// under suspicion; and, in [`SYSTEM_TENANT`], the digests of the delivery routes in use.
+    /// Records that only have an expiry time, by which many features remember a fact for a while. The record's name states the
+    /// fact. Examples are the senders and messages that Sieve's `vacation` and `duplicate` remember (named by the account, a
+    /// slash and a digest); the messages that `queue import` has imported; accounts under suspicion; notices and calendar
+    /// reminders that were sent; and, in [`SYSTEM_TENANT`], the digests of the delivery routes in use.
     TRACKED: Table<String, Tracked> = (Trail, b'd');
-    /// How far the histories of messages were exported as OTLP traces: in [`SYSTEM_TENANT`], under
+    /// How far the histories of messages were exported as OTLP traces: in [`SYSTEM_TENANT`], under the empty name
     /// [`ONLY`](super::tenant::ONLY).
     OTLP_POSITION: Table<String, OtlpPosition> = (Trail, b'o');
     /// The audit log, the newest entry first.
     AUDIT: Table<AuditKey, AuditEntry> = (Trail, b'u');
-    /// The entries of the audit log that a tenant sees, by [`AuditKey::name`].
+    /// For each tenant, references to the entries of the server-wide audit log that the tenant may see, by [`AuditKey::name`].
     TENANT_AUDIT: Table<String, AuditReference> = (Trail, b'v');
 }
 
 /// Identifies one entry ("step") in the delivery history of a message, such as its acceptance or a delivery attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TrailKey {
-    /// The message whose history has the step.
+    /// The message to whose delivery history this entry belongs.
     pub message: MessageId,
-    /// The recipient; `None` for a step of the message as a whole.
+    /// The recipient that the history entry is about; `None` for an entry about the message as a whole.
     pub recipient: Option<RecipientNumber>,
     /// The number of the entry in the delivery history. Each recipient's delivery attempts count from 1. Number 0 is the
     /// message's acceptance or, for a recipient, the description of what its filters did.
@@ -42,7 +43,7 @@ pub struct TrailKey {
 }
 
 impl TrailKey {
-    /// Identifies the first step of a message's history, which records its acceptance.
+    /// Identifies the first entry of a message's delivery history, which records the message's acceptance.
     #[must_use]
     pub const fn accepted(message: MessageId) -> Self {
         Self {
@@ -52,7 +53,7 @@ impl TrailKey {
         }
     }
 
-    /// Identifies a step in the history of one recipient of a message.
+    /// Identifies the entry with the number `step` in the delivery history of one recipient of a message.
     #[must_use]
     pub const fn of_recipient(message: MessageId, recipient: RecipientNumber, step: u32) -> Self {
         Self {
@@ -62,7 +63,7 @@ impl TrailKey {
         }
     }
 
-    /// Encodes the key under which the step is stored.
+    /// Encodes the key under which this entry of a delivery history is stored.
     #[must_use]
     pub fn key(&self, tenant: TenantId) -> Key {
         // Recipients are stored as their number plus 1, so that 0 means the message as a whole. No recipient has the number
@@ -89,15 +90,15 @@ impl KeyPart for TrailKey {
     }
 }
 
-/// The keys of all steps of a message.
+/// Returns the range of keys of all entries in a message's delivery history.
 pub(crate) fn history_range(tenant: TenantId, message: MessageId) -> KeyRange {
     STEPS
         .key(tenant, Partition::of_message(message), &[message.as_bytes()])
         .into_range()
 }
 
-/// The id of an audit entry. Keys have all its bits inverted, so that the newest entry comes first: ids begin with their time,
-/// and ranges are read forwards.
+/// The id of an audit log entry, as a part of a key. Ids begin with a timestamp, and keys can be read only in ascending order. So
+/// the key has all bits of the id inverted, which makes the newest entry come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditKey(pub ReceiptId);
 

@@ -4,7 +4,7 @@ use super::{Table, tables};
 use crate::record::zone::{Enforcement, HostNameHistory, Publication, TlsDay};
 
 tables! {
-    /// Which MTA-STS and DMARC policies are enforced, by domain.
+    /// For each local domain, whether its MTA-STS and DMARC policies were switched to strict mode.
     ENFORCEMENTS: Table<String, Enforcement> = (Spool, b'F');
     /// Summaries of received TLS reports, by day and domain.
     TLS_REPORTS: Table<String, TlsDay> = (Spool, b'T');

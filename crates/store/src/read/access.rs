@@ -26,7 +26,8 @@ pub fn validity_keys(view: &View, tenant: TenantId) -> Result<Vec<Key>, StoreErr
     ranges.into_iter().flat_map(|range| view.keys(range)).collect()
 }
 
-/// Lists each link and deferred action in the view, by name, with the credential that has created it.
+/// Lists each link (such as an invitation) and deferred action in the snapshot, by the name of its record, with the password,
+/// session or token with which it was created.
 pub fn all_provenances(view: &View) -> Result<Vec<(String, CredentialRef)>, StoreError> {
     let mut all = Vec::new();
     for row in PROVENANCES.records_of_all_tenants(view)? {

@@ -1,8 +1,8 @@
-//! Reads of the audit log. A view that is restricted to a tenant has only the entries of that tenant.
+//! Reads of the audit log. A snapshot that is restricted to a tenant has only the entries of that tenant.
 //!
-//! Entries are sorted by their ids, which are called receipts, and each new receipt is higher than the previous receipt. A
-//! receipt begins with the time at which it was made, unless an earlier receipt has a later time: then it begins with the
-//! millisecond after that time.
+//! Entries are sorted by their ids, which are called receipts, and each new id is higher than the previous id. An id begins with
+//! the time at which it was made. If an earlier id has a later time, because the clock was set back, the new id begins with the
+//! millisecond after that time instead.
 
 use std::ops::Range;
 
@@ -22,7 +22,8 @@ use crate::{
 /// How many keys one read fetches in the search for the oldest audit entries.
 const MAX_KEYS_PER_READ: usize = 256;
 
-/// Reads the audit log entry with this id (its "receipt"). Returns `None` if the view's tenant may not see the entry.
+/// Reads the audit log entry with this id (its "receipt"). Returns `None` if the snapshot is restricted to a tenant that may not
+/// see the entry.
 pub fn entry(view: &View, receipt: ReceiptId) -> Result<Option<AuditEntry>, ReadError> {
     if let Some(tenant) = view.tenant()
         && !view.has(&TENANT_AUDIT.named(tenant, &AuditKey(receipt).name()))?
@@ -79,8 +80,9 @@ pub fn newest_receipt(view: &View) -> Result<Option<ReceiptId>, StoreError> {
 /// Lists at most `limit` audit entries from before `time` that [`before`] misses, because the timestamp inside their id is later
 /// than `now`. That happens if the clock was ahead when they, or an earlier entry, were written. The oldest entry comes first.
 ///
-/// No entry is really older than the entries before it. So the first entry that is too young to expire protects all later
-/// entries, however those are dated. An entry that is dated in the future counts as old as soon as a later entry is old.
+/// Entries are in the order in which they were written, whatever their dates say. So the list ends at the first entry that is too
+/// young to expire, because all entries after it are younger still. An entry that is dated in the future counts as old if an
+/// entry that was written after it is old.
 pub fn misdated_before(
     view: &View,
     time: Timestamp,
@@ -119,9 +121,9 @@ pub fn misdated_before(
 /// until it has few enough entries for one read.
 struct OldestFirstAuditIds<'v> {
     view: &'v View,
-    /// The spans of milliseconds that are still to be read, the oldest last.
+    /// The time ranges, in Unix milliseconds, whose audit entries are still to be read. The oldest range comes last.
     spans: Vec<Range<u64>>,
-    /// The audit entry ids from the last read span of time that were not returned yet, the oldest last.
+    /// The ids that were read for the current time range of the audit log, and were not returned yet. The oldest id comes last.
     receipts: Vec<ReceiptId>,
 }
 

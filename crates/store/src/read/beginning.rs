@@ -1,4 +1,5 @@
-//! Looks up the first chunks of many messages together, which takes only two round trips to a remote engine.
+//! Looks up the first data chunks of many messages together, which takes only two round trips if the store is in a remote
+//! database.
 
 use bytes::Bytes;
 use message::id::BlobId;
@@ -15,7 +16,8 @@ use crate::{
 /// Maximum total size in bytes of the first chunks that are looked up together.
 const MAX_FIRST_CHUNKS_BYTES: u64 = 2 << 20;
 
-/// The header prefix and first chunk of a message: all that is needed to begin reading it.
+/// The header fields that the delivery has added to a message, and the first chunk of its data: all that is needed to begin
+/// reading the message.
 #[derive(Clone, Debug)]
 pub struct Beginning {
     /// The header fields that the delivery added before the data.

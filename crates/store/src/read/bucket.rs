@@ -21,11 +21,11 @@ use crate::{
     view::View,
 };
 
-/// How many keys one call of the search for movable chunks examines at most.
+/// The most keys that one call examines in the search for message data that can move to the S3 bucket.
 const MAX_EXAMINED_KEYS: usize = 1024;
 
-/// How often the search for chunks to move to the bucket may jump past another table or partition while it preloads records. Each
-/// jump costs a round trip to the database.
+/// How often one preload of records may jump past keys that are of no interest, in the search for message data to move to the S3
+/// bucket. Each jump costs a round trip to the database.
 const MAX_SKIPS_PER_PRELOAD: usize = 32;
 
 /// Reads the number and total size of the bucket objects that are in use.
@@ -43,13 +43,14 @@ pub fn object(
     undamaged(view, &bucket::object(tenant, blob, chunk))
 }
 
-/// Lists at most `limit` objects whose upload is not finished, the oldest first.
+/// Lists at most `limit` S3 objects whose upload is not finished, the oldest first.
 pub fn pending(view: &View, limit: usize) -> Result<Vec<ObjectName>, StoreError> {
     let rows = PENDING_OBJECTS.records(view, PENDING_OBJECTS.tenant_range(SYSTEM_TENANT));
     rows.take(limit).map(|row| Ok(row?.1)).collect()
 }
 
-/// Lists at most `limit` unused objects, each with the time since which it is unused, the longest unused first.
+/// Lists at most `limit` S3 objects that are no longer needed, each with the time since which it is unused, the longest unused
+/// first.
 pub fn unused(view: &View, limit: usize) -> Result<Vec<(Timestamp, ObjectName)>, StoreError> {
     let rows = UNUSED_OBJECTS.records(view, UNUSED_OBJECTS.tenant_range(SYSTEM_TENANT));
     rows.take(limit)
@@ -57,7 +58,8 @@ pub fn unused(view: &View, limit: usize) -> Result<Vec<(Timestamp, ObjectName)>,
         .collect()
 }
 
-/// Returns the upload ids of all pending and unused objects. Only keys are read, so an object with a damaged record counts too.
+/// Returns the upload ids of all S3 objects that are still being uploaded or are no longer needed. Only keys are read, so an
+/// object with a damaged record counts too.
 pub fn pending_or_unused(view: &View) -> Result<HashSet<Id>, StoreError> {
     let mut uploads = HashSet::new();
     for key in view.keys(PENDING_OBJECTS.tenant_range(SYSTEM_TENANT)) {
@@ -100,7 +102,7 @@ pub fn fingerprint(view: &View) -> Result<Option<Id>, ReadError> {
 }
 
 /// A search for message data to move to the bucket: local chunks that were stored before a time, and whose message has left the
-/// spool. The search reads only the keys of local chunks, so its cost does not depend on how much was already moved.
+/// mail queue. The search reads only the keys of local chunks, so its cost does not depend on how much was already moved.
 #[derive(Debug)]
 pub struct MovableSearch {
     before: Timestamp,
@@ -111,7 +113,7 @@ pub struct MovableSearch {
 }
 
 impl MovableSearch {
-    /// Begins a search for data that was stored before `before`.
+    /// Begins a search for message data that can move to the S3 bucket because it was stored before the time `before`.
     pub fn begin(view: &View, before: Timestamp) -> Result<Self, StoreError> {
         let mut spooled = BTreeSet::new();
         for row in spool::MESSAGES.records_of_all_tenants(view)? {
@@ -139,22 +141,23 @@ impl MovableSearch {
         self.position.is_none()
     }
 
-    /// Lets a remote engine fetch at once the records that the search needs for its next `limit` keys.
+    /// If the store is in a remote database, prefetches in one batch the records that the search needs for its next `limit` keys.
     pub fn preload(&self, view: &View, limit: usize) {
         self.preload_among(view, limit, &|_| true);
     }
 
-    /// Lets a remote engine fetch at once the records that [`Self::next_among`] needs for its next `limit` keys, in the
-    /// partitions that `is_wanted` selects.
+    /// If the store is in a remote database, prefetches in one batch the records that [`Self::next_among`] needs for its next
+    /// `limit` keys, but only for the blobs that `is_wanted` selects.
     pub fn preload_among(&self, view: &View, limit: usize, is_wanted: &dyn Fn(BlobId) -> bool) {
-        // The keys are read lazily, because only a remote engine asks for them.
+        // The upcoming blobs are listed lazily, because `preload` consumes the iterator only if the store is in a remote
+        // database.
         let blobs = std::iter::once_with(|| self.find_upcoming_blobs(view, limit, is_wanted)).flatten();
         view.preload(
             blobs.flat_map(|(tenant, id)| [blob::blob(tenant, id), spool::message(tenant, id.id().into())]),
         );
     }
 
-    /// The blobs of the next chunks that the search will examine.
+    /// Lists the blobs of the next `limit` chunks that the search for data to move to the S3 bucket will examine.
     fn find_upcoming_blobs(
         &self,
         view: &View,
@@ -178,7 +181,8 @@ impl MovableSearch {
     }
 
     /// Parses the key of a chunk into its ids; `None` unless the chunk is old enough to move to the bucket and `is_wanted`
-    /// accepts its blob. After `None`, the rest of the key's table in that partition can be skipped, because ids sort by time.
+    /// accepts its blob. After `None`, the caller can skip all further keys with the same tenant, partition and table, because
+    /// blob ids sort by time.
     fn parse_old_chunk(
         &self,
         key: &[u8],
@@ -188,8 +192,8 @@ impl MovableSearch {
         chunk.filter(|(_, (blob, _))| blob.id().timestamp() < self.before && is_wanted(*blob))
     }
 
-    /// Finds the next chunks to move, and returns the name for their object. Returns `None` at the end of the search, or after
-    /// many keys without a result; [`Self::is_done`] tells which.
+    /// Finds the next chunks of message data to move to the S3 bucket, and returns the name for the object that will hold them.
+    /// Returns `None` at the end of the search, or after many keys without a result; [`Self::is_done`] tells which.
     pub fn next(&mut self, view: &View, upload: Id) -> Result<Option<ObjectName>, StoreError> {
         self.next_among(view, upload, &|_| true)
     }

@@ -1,4 +1,4 @@
-//! Reads for changes that are too large for one command.
+//! Reads for bulk jobs, which copy, move or delete more messages than fit into one transaction.
 
 use message::id::CommandId;
 
@@ -18,7 +18,7 @@ use crate::{
     view::View,
 };
 
-/// Lists the bulk jobs that have steps left, the oldest first.
+/// Lists the unfinished bulk jobs (large copies, moves or deletions of messages), the oldest first.
 pub fn jobs(view: &View) -> Result<Vec<CommandId>, StoreError> {
     let steps = BULK_STEPS.ids(view, BULK_STEPS.tenant_range(SYSTEM_TENANT), usize::MAX)?;
     let mut jobs: Vec<_> = steps.into_iter().map(|(job, _)| job).collect();
@@ -26,7 +26,7 @@ pub fn jobs(view: &View) -> Result<Vec<CommandId>, StoreError> {
     Ok(jobs)
 }
 
-/// Lists the numbers of the steps that a bulk job has left, in order.
+/// Lists the numbers of the remaining steps of a bulk job (a large copy, move or deletion of messages), in order.
 pub fn steps(view: &View, job: CommandId) -> Result<Vec<u32>, StoreError> {
     let range = BULK_STEPS.related_key(&step(job, 0)).into_range();
     let steps = BULK_STEPS.ids(view, range, MAX_BULK_STEPS)?;

@@ -1,5 +1,5 @@
-//! Lists tenants through the records that reserve their names. These records are in the main shard, so they can be read while
-//! another shard is down.
+//! Lists tenants through the records that reserve their names. If the store is split over several databases ("shards"), these
+//! records are in the main shard, so they can be read while another shard is down.
 
 use message::id::TenantId;
 
@@ -9,7 +9,7 @@ use crate::{
     view::View,
 };
 
-/// Lists all tenants with their names, even in a view that is restricted to one tenant.
+/// Lists all tenants with their names, even in a snapshot that is restricted to one tenant.
 pub fn tenant_names(view: &View) -> Result<Vec<(TenantId, String)>, StoreError> {
     let mut tenants = Vec::new();
     for row in TENANT_NAMES.records(view, TENANT_NAMES.tenant_range(SYSTEM_TENANT)) {
@@ -20,7 +20,8 @@ pub fn tenant_names(view: &View) -> Result<Vec<(TenantId, String)>, StoreError> 
 }
 
 /// Finds the tenant that owns a record: the first of `candidates` for which `has` returns true. If the candidates could not be
-/// listed because a shard is down, all tenants are tried. The outage is then an error only if no available shard has the record.
+/// listed because a shard (one of the store's databases) is down, all tenants are tried. The outage is then an error only if no
+/// available shard has the record.
 pub(super) fn find_owning_tenant(
     view: &View,
     candidates: Result<Vec<TenantId>, StoreError>,

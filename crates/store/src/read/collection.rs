@@ -21,12 +21,13 @@ use crate::{
     view::View,
 };
 
-/// Reads the ids of the collections that an account owns or has access to.
+/// Reads the ids of the collections (calendars, address books and file folders) that an account owns or has access to.
 pub fn list(view: &View, tenant: TenantId, account: AccountId) -> Result<CollectionList, ReadError> {
     Ok(record(view, &keys::collection_list_key(tenant, account))?.unwrap_or_default())
 }
 
-/// Reads a collection with its counters; `None` unless it belongs to the account that `key` names.
+/// Reads a collection (such as a calendar) with its counters; `None` unless the collection belongs to the account that `key`
+/// names.
 pub fn collection(
     view: &View,
     key: MailboxKey,
@@ -36,12 +37,12 @@ pub fn collection(
     Ok(row.zip(record(view, &key.collection_state_key())?))
 }
 
-/// Reads the item with this id in a collection.
+/// Reads the item (such as an event, contact or file) with this id in a collection.
 pub fn item(view: &View, key: MailboxKey, id: Uid) -> Result<Option<Item>, ReadError> {
     record(view, &key.item_key(id))
 }
 
-/// Looks up an item by its folder and name.
+/// Looks up an item (such as an event, contact or file) by its parent folder and name.
 pub fn by_name(view: &View, key: MailboxKey, parent: Uid, name: &str) -> Result<Option<Item>, ReadError> {
     read_indexed_item(view, key, &key.item_name_key(parent, name))
 }
@@ -77,7 +78,8 @@ pub fn children<'v>(
     entries.filter_map(move |row| follow_index_entry(view, key, row.map(|(_, entry)| entry)))
 }
 
-/// The items that were added or changed after a MODSEQ, in the order of their MODSEQs.
+/// Iterates over a collection's items (such as events or contacts) that were added or changed after a MODSEQ, in the order of
+/// their MODSEQs.
 pub fn changed(
     view: &View,
     key: MailboxKey,
@@ -99,8 +101,8 @@ fn follow_index_entry(
     item.transpose()
 }
 
-/// Iterates over the records of items that were removed after a MODSEQ, in order. Removals up to the MODSEQ in the collection's
-/// field `floor` have expired, and are missing.
+/// Iterates over the records of a collection's items (such as events or contacts) that were removed after a MODSEQ, in order. Old
+/// records expire, so removals up to the MODSEQ `CollectionState::floor` are missing.
 pub fn removed(
     view: &View,
     key: MailboxKey,
@@ -112,8 +114,8 @@ pub fn removed(
     REMOVED_ITEMS.records(view, range).map(|row| Ok(row?.1))
 }
 
-/// Finds one collection of an account that has records of items removed before `time`, and returns these expired records so that
-/// the caller can delete them.
+/// Finds the expired records of removed items, so that the caller can delete them. Returns those from before `time` for one of
+/// the account's collections (such as a calendar) that has any.
 pub fn removed_before(
     view: &View,
     tenant: TenantId,

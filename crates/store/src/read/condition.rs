@@ -21,7 +21,7 @@ use crate::{
 pub enum AccountPart {
     /// Messages, with their flags and the mailboxes that they are in.
     Messages,
-    /// Messages, and also the names, rights, metadata and subscriptions of mailboxes.
+    /// Watches the account's messages, and also the names, access rights, metadata and subscriptions of its mailboxes.
     Mailboxes,
     /// Calendars with their events.
     Calendars,
@@ -29,7 +29,7 @@ pub enum AccountPart {
     Contacts,
     /// The account's Sieve scripts.
     Scripts,
-    /// Rules and the vacation reply.
+    /// The account's mail filter rules and its out-of-office reply.
     Rules,
     /// The account's JMAP email submissions and snoozed messages.
     Outbox,

@@ -34,11 +34,11 @@ pub struct AccountEntry {
     pub id: AccountId,
     /// The account's directory record.
     pub account: Account,
-    /// The id of the account's INBOX; `None` only if the index entry for that name is damaged.
+    /// The id of the account's INBOX; `None` only if the entry for INBOX in the index of mailbox names is damaged.
     pub inbox: Option<MailboxId>,
 }
 
-/// A record of the directory, with its tenant.
+/// A stored tenant, domain, address or account, with the id of its tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DirectoryRecord {
     /// The record of a tenant.
@@ -54,7 +54,7 @@ pub enum DirectoryRecord {
 }
 
 impl DirectoryRecord {
-    /// Decodes a row of the directory keyspace. Returns `None` for a row of any other table than those of the variants.
+    /// Decodes a stored tenant, reserved domain name, domain, address or account. Returns `None` for a row of any other table.
     fn decode(key: &Key, octets: &[u8]) -> Result<Option<Self>, Damaged> {
         let record = if TENANTS.has(key) {
             let (tenant, (), record) = TENANTS.decode(&key.bytes, octets)?;
@@ -112,13 +112,14 @@ pub fn everything(view: &View, mut each: impl FnMut(DirectoryRecord)) -> usize {
     lost
 }
 
-/// Lets a remote engine fetch, in one round trip, the records that the in-memory account directory will read for these accounts.
+/// If the store is in a remote database, prefetches in one round trip the records that the in-memory cache of accounts will read
+/// for these accounts.
 pub fn preload_accounts(view: &View, accounts: impl Iterator<Item = (TenantId, AccountId)>) {
     view.preload(accounts.flat_map(|(tenant, id)| related_account_keys(tenant, id)));
 }
 
-/// Lets a remote engine fetch, in one round trip, the records that the in-memory account directory will read to catch up with
-/// these changes. Only the kinds of changes that can come in large numbers are covered.
+/// If the store is in a remote database, prefetches in one round trip the records that the in-memory cache of accounts will read
+/// to catch up with these changes. Only the kinds of changes that can come in large numbers are covered.
 pub fn preload_changed(view: &View, changes: &[Change]) {
     view.preload(changes.iter().flat_map(|change| match change {
         Change::Account(tenant, id) => {
@@ -160,7 +161,8 @@ fn find_end_of_unreadable(view: &View, space: Keyspace, after: &[u8]) -> Vec<u8>
     };
 
     // First, jump ever further from `after` until a read succeeds. `common` is the number of leading bits that this readable
-    // position shares with `after`. A search of the whole keyspace could end behind another unreadable part further on.
+    // position shares with `after`. This step bounds the binary search, which over the whole keyspace could skip good records and
+    // end behind a second damaged range.
     let mut common = BINARY_SEARCH_KEY_BYTES * 8;
     let mut readable = [0; BINARY_SEARCH_KEY_BYTES];
     for (to, from) in readable.iter_mut().zip(after) {
@@ -201,7 +203,7 @@ pub fn find_tenant(view: &View, name: &str) -> Result<Option<(TenantId, Tenant)>
     }
 }
 
-/// Lists all tenants that the view may read.
+/// Lists all tenants, or only one if the snapshot `view` is restricted to that tenant.
 pub fn tenants(view: &View) -> Result<Vec<(TenantId, Tenant)>, StoreError> {
     TENANTS
         .records_of_all_tenants(view)?
@@ -238,7 +240,7 @@ pub fn domain(view: &View, tenant: TenantId, name: &DomainName) -> Result<Option
     record(view, &keys::domain(tenant, name))
 }
 
-/// Looks up the tenant that owns a domain. A view that is restricted to one tenant does not find the domains of others.
+/// Looks up the tenant that owns a domain. A snapshot that is restricted to one tenant does not find the domains of others.
 pub fn tenant_of_domain(view: &View, name: &DomainName) -> Result<Option<TenantId>, ReadError> {
     let claim: Option<Claim> = record(view, &keys::domain_name(name))?;
     let tenant = claim.map(|claim| claim.tenant);
@@ -276,8 +278,8 @@ pub fn address(view: &View, tenant: TenantId, lookup_key: &str) -> Result<Option
     record(view, &keys::address(tenant, lookup_key))
 }
 
-/// Reads the addresses with these lookup keys, and leaves out missing and damaged ones. A remote engine is asked for all
-/// addresses at once.
+/// Reads the addresses with these lookup keys, and leaves out missing and damaged ones. If the store is in a remote database, all
+/// addresses are fetched in one batch.
 pub fn addresses_by_key(
     view: &View,
     tenant: TenantId,
@@ -335,7 +337,7 @@ pub fn account_state(
     record(view, &mailbox::account_state(tenant, account))
 }
 
-/// The secret from which the SCRAM salts of unknown accounts are derived.
+/// Reads the secret from which fake SCRAM salts are derived for login names that do not exist.
 pub fn decoy_key(view: &View) -> Result<Option<DecoyKey>, ReadError> {
     record(view, &keys::decoy_key())
 }
@@ -346,7 +348,7 @@ pub fn bans(view: &View, mut each: impl FnMut(Network, Ban)) -> Result<(), Store
     records.try_for_each(|row| row.map(|(network, ban)| each(network, ban)))
 }
 
-/// At most `limit` bans that ended before a time.
+/// Lists at most `limit` bans of IP networks that ended before `time`.
 pub fn lapsed_before(view: &View, time: Timestamp, limit: usize) -> Result<Vec<Network>, StoreError> {
     let mut lapsed = Vec::new();
     bans(view, |network, ban| {

@@ -16,7 +16,7 @@ use crate::{
     view::View,
 };
 
-/// Reads the connected accounts of a local account, the oldest first.
+/// Reads a local account's connected accounts (mailboxes at other providers from which mail is fetched), the oldest first.
 pub fn connected_accounts(
     view: &View,
     tenant: TenantId,
@@ -26,12 +26,12 @@ pub fn connected_accounts(
     Ok(record.unwrap_or_default().0)
 }
 
-/// Lists the connected accounts of all local accounts of the server.
+/// Lists the connected accounts (mailboxes at other providers from which mail is fetched) of all local accounts of the server.
 pub fn all_connected_accounts(
     view: &View,
 ) -> Result<Vec<(TenantId, AccountId, ConnectedAccounts)>, StoreError> {
     let mut found = Vec::new();
-    // Read tenant by tenant, because a scan of the whole table would seek in each partition that has mail.
+    // Read tenant by tenant. A scan of the whole table would need one seek for each storage partition that has mail.
     for (tenant, _) in directory::tenants(view)? {
         for row in saved_after(view, &CONNECTED_ACCOUNTS, tenant, None) {
             let (name, sources) = row?;
@@ -53,7 +53,8 @@ pub fn fetched_messages<'v>(
     FETCHED_MESSAGES.records(view, KeyRange::prefix(start.space, start.bytes))
 }
 
-/// Whether the record of a fetched message with this name belongs to a connected account that was deleted.
+/// Whether the record with this name is about a message that was fetched from a connected account (a mailbox at another provider)
+/// that has since been deleted.
 #[must_use]
 pub fn is_of_deleted_source(view: &View, tenant: TenantId, name: &str) -> bool {
     let source = Vec::from_iter(name.split('/').take(2)).join("/");

@@ -17,8 +17,8 @@ use crate::{
     view::View,
 };
 
-/// The most tombstones (records of deleted mailboxes or blobs) that are read in search of one with data left to remove. More than
-/// one is needed only if records are damaged.
+/// The most tombstones (records of deleted mailboxes or blobs) that garbage collection reads to find one with data left to
+/// remove. The first tombstone is enough unless records are damaged.
 const MAX_TOMBSTONES_READ: usize = 64;
 
 /// Builds the next command that removes the remains of a tenant's deleted mailboxes, collections and blobs; `None` when nothing

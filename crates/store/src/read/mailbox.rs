@@ -30,8 +30,8 @@ use crate::{
     view::View,
 };
 
-/// How many chunks of each message are prefetched. Later chunks follow these in their file, where the kernel reads ahead by
-/// itself.
+/// How many data chunks of each message are prefetched. The later chunks follow in the same file on disk, so the kernel's
+/// readahead loads them.
 const MAX_PREFETCHED_CHUNKS: u64 = 8;
 
 /// An entry in a list of mailboxes.
@@ -45,7 +45,7 @@ pub struct MailboxEntry {
     pub state: MailboxState,
 }
 
-/// A message as clients read it: the added header fields, followed by the data.
+/// A message as clients read it: the header fields that the delivery has added, followed by the message's data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Content {
     /// The header fields that the delivery added before the data.
@@ -162,7 +162,8 @@ pub fn summaries(view: &View, key: MailboxKey, uids: &[u32]) -> Result<Vec<Optio
         let found = scanned.next_if(|(other, _)| *other == uid);
         let summary = match found.and_then(|(_, value)| decode_summary(value)) {
             Some(summary) => summary,
-            // The scan has missed the record, or the record is damaged. A single read also reports the damage.
+            // The range scan did not return this message's summary, or the record is damaged. So read the record by its key,
+            // which also logs any damage.
             None => record::<MessageSummary>(view, &key.summary(uid))?.and_then(|record| record.summary),
         };
         summaries.push(summary);
@@ -187,7 +188,7 @@ pub fn content(view: &View, key: MailboxKey, uid: Uid) -> Result<Option<Content>
     }))
 }
 
-/// [Prefetches](crate::prefetch) the [content] of messages that will be read next.
+/// [Prefetches](crate::prefetch) the [content] of messages that a client is about to read.
 pub fn prefetch(view: &View, messages: impl IntoIterator<Item = (MailboxKey, Uid)>) {
     let messages = Vec::from_iter(messages);
     if let Some(bucket) = &view.bucket {
@@ -202,7 +203,8 @@ pub fn prefetch(view: &View, messages: impl IntoIterator<Item = (MailboxKey, Uid
             .map(|(tenant, id)| crate::key::bucket::object(tenant, id, 0));
         view.preload(objects.chain(rows));
 
-        // Stop at the first message that is not in the bucket. Mail moves there by age, so later messages are mostly local too.
+        // Stop at the first message that is not in the S3 bucket. Only old mail moves there, so the newer messages that follow
+        // are mostly on the local disk too.
         let object = |(tenant, id)| super::bucket::object(view, tenant, id, 0).ok()?;
         bucket.prefetch(&mut messages.iter().map_while(blob_of).map_while(object));
     }
@@ -215,7 +217,7 @@ pub fn prefetch(view: &View, messages: impl IntoIterator<Item = (MailboxKey, Uid
     view.prefetch(keys);
 }
 
-/// Returns the keys of a message's first chunks and of its summary.
+/// Returns the keys to prefetch for a message: those of its first data chunks and of its IMAP summary.
 fn list_prefetch_keys(key: MailboxKey, uid: Uid, row: MailboxMessage) -> impl Iterator<Item = Key> {
     let chunk_count = row
         .size
@@ -364,7 +366,8 @@ pub fn shared_with(
     Ok(shared)
 }
 
-/// The shared metadata of an account or of one of its mailboxes, and the private entries of `user`.
+/// Reads the IMAP METADATA entries of an account or of one of its mailboxes: the shared entries, and the private entries of
+/// `user`.
 pub fn metadata(
     view: &View,
     tenant: TenantId,

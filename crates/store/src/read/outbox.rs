@@ -15,7 +15,7 @@ pub fn outbox(view: &View, tenant: TenantId, account: AccountId) -> Result<Outbo
     Ok(record(view, &OUTBOXES.named(tenant, &account.to_string()))?.unwrap_or_default())
 }
 
-/// The envelope of a submission.
+/// Reads the SMTP envelope of a JMAP email submission.
 pub fn submitted_envelope(
     view: &View,
     tenant: TenantId,
@@ -28,7 +28,7 @@ pub fn submitted_envelope(
     )
 }
 
-/// The accounts of all tenants that have submissions or snoozes.
+/// Lists the accounts, of all tenants, that have JMAP email submissions or snoozed messages.
 pub fn accounts_with_outbox(view: &View) -> Result<Vec<(TenantId, AccountId)>, StoreError> {
     let mut accounts = Vec::new();
     for row in OUTBOXES.records_of_all_tenants(view)? {

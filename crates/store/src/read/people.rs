@@ -19,7 +19,8 @@ use crate::{
     view::View,
 };
 
-/// Reads the profile of an account. A missing or damaged profile yields the default, which grants nothing.
+/// Reads the profile of an account: its full name, groups and the like. A missing or damaged profile yields the default, which
+/// has no group memberships and so grants no access.
 pub fn profile(view: &View, tenant: TenantId, account: AccountId) -> Result<Profile, StoreError> {
     Ok(undamaged(view, &keys::profile(tenant, account))?.unwrap_or_default())
 }
@@ -88,8 +89,8 @@ pub fn deleted_accounts(
         .collect()
 }
 
-/// Lists the keys of a tenant's alias domains, sender rules, and rules on second factors and self-service; for the system
-/// tenant, of the server's sender rules and scripts.
+/// Lists the keys of a tenant's alias domains, lists of allowed and denied senders, and rules on second factors and self-service
+/// features. For the system tenant, lists the keys of the server-wide sender lists and Sieve scripts.
 pub fn policy_keys(view: &View, tenant: TenantId) -> Result<Vec<Key>, StoreError> {
     let ranges: [KeyRange; 5] = [
         *ALIAS_DOMAINS,

@@ -5,7 +5,8 @@ use message::id::{AccountId, TenantId};
 use super::outbound::{saved, saved_after};
 use crate::{engine::StoreError, key::recovery::RECOVERIES, record::recovery::Recovery, view::View};
 
-/// The recovery records of all tenants that the view may read.
+/// Lists the password recovery records (recovery address and reset links) of the accounts of all tenants that the snapshot `view`
+/// may read.
 pub fn all_recoveries(view: &View) -> Result<Vec<(AccountId, Recovery)>, StoreError> {
     let mut found = Vec::new();
     for row in RECOVERIES.records_of_all_tenants(view)? {

@@ -35,13 +35,14 @@ pub fn mail_rules(view: &View, tenant: TenantId, account: AccountId) -> Result<M
     Ok(record(view, &keys::mail_rules_key(tenant, account))?.unwrap_or_default())
 }
 
-/// Whether an account has rules or an active script.
+/// Whether an account has mail filter rules or an active Sieve script.
 pub fn has_scripts(view: &View, tenant: TenantId, account: AccountId) -> Result<bool, ReadError> {
     Ok(view.has(&keys::mail_rules_key(tenant, account))?
         || script_list(view, tenant, account)?.active.is_some())
 }
 
-/// Names and texts of the scripts that run at delivery: the rules, then the active script.
+/// Reads the names and texts of the Sieve scripts that run at delivery: first the script generated from the account's mail rules,
+/// then its active script.
 pub fn read_active_scripts(
     view: &View,
     tenant: TenantId,

@@ -1,4 +1,4 @@
-//! Reads of the spool.
+//! Reads of the spool, which is the mail queue.
 
 mod due;
 
@@ -31,13 +31,14 @@ pub fn tenants(view: &View) -> Result<Vec<TenantId>, StoreError> {
     MESSAGES.tenants(view)
 }
 
-/// Lists the tenants that have scheduled recipients, due now or later. If the due index cannot be read, lists the tenants that
-/// have messages in the spool.
+/// Lists the tenants that have queued recipients with a delivery attempt due now or later. If the index of recipients by due time
+/// cannot be read, lists all tenants that have queued messages instead.
 pub fn tenants_with_due(view: &View) -> Result<Vec<TenantId>, StoreError> {
     tenants_with_due_in(view, |_| true)
 }
 
-/// Lists the tenants that have scheduled recipients, like [`tenants_with_due`], but looks only at some partitions of the spool.
+/// Lists the tenants that have queued recipients with a delivery attempt due now or later, like [`tenants_with_due`], but looks
+/// only at some of the queue's storage partitions.
 pub fn tenants_with_due_in(
     view: &View,
     is_wanted: impl Fn(Partition) -> bool,
@@ -63,7 +64,7 @@ pub fn tenant_of(view: &View, id: MessageId) -> Result<Option<TenantId>, StoreEr
     super::claims::find_owning_tenant(view, tenants(view), |tenant| view.has(&keys::message(tenant, id)))
 }
 
-/// A pending recipient and its message.
+/// Reads a recipient that is not delivered yet, together with its queued message.
 pub fn recipient(
     view: &View,
     tenant: TenantId,
@@ -83,12 +84,12 @@ pub fn recipient(
     }))
 }
 
-/// Reads the spool record of a message.
+/// Reads the record of a queued message.
 pub fn message(view: &View, tenant: TenantId, message: MessageId) -> Result<Option<SpoolMessage>, ReadError> {
     record(view, &keys::message(tenant, message))
 }
 
-/// Lists all pending recipients of a message whose spool record the caller has already read.
+/// Lists all undelivered recipients of a queued message whose record the caller has already read.
 pub fn recipients_of(
     view: &View,
     tenant: TenantId,
@@ -117,7 +118,7 @@ pub fn recipients(
         .collect()
 }
 
-/// At most `limit` messages of one partition, the oldest first.
+/// Lists at most `limit` of a tenant's queued messages in one storage partition, the oldest first.
 pub fn messages(
     view: &View,
     tenant: TenantId,
@@ -140,7 +141,8 @@ pub fn oldest_message(view: &View) -> Result<Option<MessageId>, StoreError> {
     Ok(oldest)
 }
 
-/// The partitions in which a tenant has messages.
+/// Lists the storage partitions in which a tenant has queued messages. A message is in the partition of the node that accepted
+/// it.
 pub fn partitions_with_messages(view: &View, tenant: TenantId) -> Result<Vec<Partition>, StoreError> {
     MESSAGES.partitions(view, tenant)
 }

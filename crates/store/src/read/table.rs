@@ -127,8 +127,8 @@ impl TableId {
                 found.push(*prefix);
             }
 
-            // The key found belongs to another table. If this table sorts after that one, seek to this table in the same
-            // partition; otherwise seek to it in the next partition.
+            // Seek to this table's next possible key. If the key found belongs to a table that sorts before this table, that is
+            // in the same partition; otherwise it is in the next partition.
             let next = if *kind < self.kind {
                 Some(partition.to_vec())
             } else {

@@ -22,8 +22,8 @@ use crate::{
     view::View,
 };
 
-/// Reads the plan of a tenant. The plan has the tenant's limits, features and status. For a tenant without a stored plan, the
-/// plan is derived from its quota.
+/// Reads a tenant's plan: its limits, features and status. For a tenant without a stored plan, the plan is derived from its
+/// quota.
 pub fn plan(view: &View, tenant: TenantId) -> Result<TenantPlan, ReadError> {
     if let Some(plan) = record(view, &PLANS.named(tenant, ONLY))? {
         return Ok(plan);
@@ -79,11 +79,13 @@ pub fn meters(view: &View, tenant: TenantId, now: Timestamp) -> Result<Vec<Meter
     Ok(meters)
 }
 
-/// How many records one step of erasing a tenant reads from a table or partition. Each record becomes one command.
+/// How many records one step of permanently deleting a tenant reads from a table or partition. Each record is then deleted by a
+/// command of its own.
 const ERASURE_PAGE_SIZE: usize = 32;
 
-/// Builds the next commands that erase a tenant. They may be applied in any order, and the list is empty when no key is left.
-/// Records that depend on each other are removed by the usual commands, so that the store is consistent after each command.
+/// Builds the next commands that permanently delete ("erase") a tenant's data. They may be applied in any order, and the list is
+/// empty when no record is left. Records that depend on each other are removed by the ordinary commands, such as `DeleteAccount`,
+/// so that the store is consistent after each command.
 pub fn next_erasure(view: &View, tenant: TenantId) -> Result<Vec<Command>, ReadError> {
     for step in [
         commands_to_erase_queued_mail,

@@ -40,7 +40,8 @@ impl MergedThreads {
             }
         }
 
-        // With the newest merge first, the root of each merge's target is already known when the merge is processed.
+        // Process the newest merge first. A thread that was a merge's target can only be merged away later, so the final thread
+        // that each target belongs to is then already known.
         merges.sort_unstable_by_key(|(_, merge)| Reverse(merge.at));
         let mut merged = Self::default();
         for (thread, merge) in merges {
@@ -55,8 +56,8 @@ impl MergedThreads {
         self.0.get(&thread).copied().unwrap_or(thread)
     }
 
-    /// Compares two snapshots of thread merges. For each thread that belongs to a different root thread in each snapshot, returns
-    /// both roots.
+    /// Compares two snapshots of which conversation threads were merged. For each thread that is a part of one thread in `self`
+    /// and of another in `other`, returns the ids of both those threads.
     #[must_use]
     pub fn differences(&self, other: &Self) -> HashSet<ThreadId> {
         let mut roots = HashSet::new();
@@ -69,7 +70,8 @@ impl MergedThreads {
     }
 }
 
-/// Finds the first account that has a record in a thread table after the key `after`. The account may no longer exist.
+/// Finds the first account that has a record in `table`, one of the two tables that assign messages to threads, after the key
+/// `after`. The account may no longer exist.
 pub fn next_account<R: Record>(
     view: &View,
     table: &ThreadTable<R>,
@@ -93,8 +95,8 @@ pub fn forget_account<R: Record>(
     Ok(build_delete_command(keys.collect::<Result<_, _>>()?))
 }
 
-/// Builds a command that deletes the next Message-ID and merge records of threads without messages; `None` if there are none.
-/// This reads all messages of the account.
+/// Builds a command that deletes the next batch of records about conversation threads that no longer have messages: their known
+/// Message-IDs and their merges. Returns `None` if there are no such records. This function reads all messages of the account.
 pub fn forget_empty_threads(
     view: &View,
     tenant: TenantId,

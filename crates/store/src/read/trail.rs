@@ -69,7 +69,7 @@ pub fn tenants(view: &View) -> Result<Vec<TenantId>, StoreError> {
     STEPS.tenants(view)
 }
 
-/// Reads the first step in the history of a message, which says from whom the message came.
+/// Reads the first entry in a message's delivery history, which records the acceptance and says from whom the message came.
 pub fn accepted(view: &View, tenant: TenantId, message: MessageId) -> Result<Option<TrailStep>, ReadError> {
     let step: Option<TrailStep> = record(view, &TrailKey::accepted(message).key(tenant))?;
     Ok(step.map(|step| step.restore_ids(message)))
@@ -88,8 +88,8 @@ pub fn first_from(view: &View, tenant: TenantId, time: Timestamp) -> Result<Opti
     Ok(first)
 }
 
-/// Lists at most `limit` history steps of messages that came before `time`. Messages for which `is_kept` returns true are
-/// skipped.
+/// Lists at most `limit` entries from the delivery histories of messages that came before `time`. Messages for which `is_kept`
+/// returns true are skipped.
 pub fn before(
     view: &View,
     tenant: TenantId,
@@ -114,12 +114,12 @@ pub fn before(
     Ok(found)
 }
 
-/// The most history entries that [`newest_first`] reads at once from one partition. The first read takes only one entry, because
-/// there may be thousands of tenants, each with its own partitions.
+/// The most delivery history entries that [`newest_first`] reads at once from one storage partition. Its reads grow up to this
+/// size from a single entry, because there may be thousands of tenants, each with its own partitions.
 const MAX_STEPS_PER_READ: usize = 256;
 
-/// Calls `each` with the first history step of each message of all tenants, the newest message first. With `older_than`, begins
-/// at the next older message.
+/// Calls `each` with the first entry (the acceptance) in the delivery history of each message of all tenants, the newest message
+/// first. With `older_than`, begins at the next older message.
 pub fn newest_first(
     view: &View,
     older_than: Option<MessageId>,

@@ -71,8 +71,8 @@ pub struct StoredCredential {
     pub name: String,
     /// Whether the credential is a token, a session or a link, with the details of that kind.
     pub kind: CredentialKind,
-    /// The credential's role. The session of an account stores `Owner` here, and gets the account's current role when it is
-    /// used.
+    /// The credential's role. For the web session of an account, this field is always `Owner`, and the account's current role is
+    /// looked up each time that the session is used.
     pub grant: Grant,
     /// Who created the credential. The credential is valid only while its creator has the role in `grant`, or a wider role.
     pub maker: Maker,
@@ -120,7 +120,7 @@ pub enum CredentialKind {
         /// The name of whoever created the token.
         made_by: String,
     },
-    /// The cookie of a browser.
+    /// A web session, which a browser presents as a cookie.
     Session {
         /// A digest of the account's password hash at the time of the login, by which a later change of the password is noticed.
         password: Option<[u8; 32]>,
@@ -131,8 +131,8 @@ pub enum CredentialKind {
     },
     /// A login link that can be exchanged for a session once.
     Link,
-    /// A user of the OpenID provider, as of the user's last login. That user's sessions and tokens name this record as their
-    /// creator, and depend on its role.
+    /// No credential in itself, but the record of a user of the OpenID provider, with the role that the user had at the last
+    /// login. That user's sessions and tokens name this record as their creator, and depend on the role stored here.
     ProviderUser,
 }
 
@@ -141,7 +141,7 @@ pub enum CredentialKind {
 pub enum Maker {
     /// The credential was created by a local administrator of this machine, or comes from the configuration.
     Local,
-    /// The account with this tenant and id.
+    /// The credential was created by the account with this tenant and id.
     Account(TenantId, AccountId),
     /// The credential was created with another credential, which has this id.
     Credential(String),
@@ -156,7 +156,7 @@ pub struct SecondFactor {
     pub last_step: u64,
     /// The hashes of unused recovery codes.
     pub recovery_codes: Vec<[u8; 32]>,
-    /// The number of wrong codes in a row.
+    /// How many wrong second-factor codes were entered in a row.
     pub failures: u32,
     /// When a code was last tried.
     pub last_attempt: Timestamp,
@@ -214,8 +214,8 @@ pub struct AccountAccess {
     pub what: String,
     /// The IP address of the client, for a login.
     pub peer: Option<IpAddr>,
-    /// When the first of the accesses that this entry combines happened.
+    /// The time of the earliest access. One entry of the history stands for all accesses that differ only in their time.
     pub first: Timestamp,
-    /// When the last recorded use happened.
+    /// The time of the latest recorded access that this history entry stands for.
     pub last: Timestamp,
 }

@@ -32,6 +32,6 @@ pub struct AcmeCertificate {
     pub error: Option<String>,
     /// The private key that is to replace `key`.
     pub next_key: Option<String>,
-    /// Since when the TLSA record for `next_key` has been in DNS.
+    /// Since when the DANE TLSA record for `next_key`, the certificate's future private key, has been published in DNS.
     pub next_key_published: Option<Timestamp>,
 }

@@ -3,7 +3,7 @@
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// The open alerts, and the receivers that were notified of each, in JSON.
+/// The monitoring alerts that are currently open, and the notification channels that were told about each, in JSON.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct SavedAlerts(pub String);
 

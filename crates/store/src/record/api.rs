@@ -4,7 +4,8 @@ use bytes::Bytes;
 use message::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// A REST request with an idempotency key. The record is written before the change, and again with the response.
+/// A REST request with an idempotency key. The record is written before the request is carried out, and again afterwards, with
+/// the response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdempotentRequest {
     /// A keyed hash of the request, to detect another request with the same idempotency key.

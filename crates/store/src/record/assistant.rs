@@ -9,26 +9,27 @@ use super::{Record, records};
 /// module, and [`SelfService::Assistants`](super::organisation::SelfService::Assistants).
 pub const ASSISTANT_FORMAT_LEVEL: u32 = 14;
 
-/// The most log entries for one assistant in one day. Further reads are refused, so that no assistant can push an entry out of
-/// its log.
+/// The most log entries for one assistant in one day. Further reads are refused rather than old entries dropped, so that an AI
+/// assistant cannot hide what it has read.
 pub const MAX_READS_OF_DAY: usize = 4000;
 
-/// How many bytes of a search text are logged. With [`MAX_READS_OF_DAY`], a record then stays below the size limit of a saved
-/// record.
+/// How many bytes of an AI assistant's search text are logged. Even a day's log with [`MAX_READS_OF_DAY`] searches then stays
+/// below the size limit of a record.
 pub const MAX_SEARCH_BYTES: usize = 48;
 
 records! {
     AssistantReads: "reads of an assistant",
 }
 
-/// The log of one assistant's reads in one day (UTC). The record outlives the assistant's token.
+/// The log of the items that one AI assistant has read in one day (UTC). The record is kept even after the assistant's token is
+/// gone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssistantReads {
     /// The name of the assistant's token.
     pub assistant: String,
     /// The log entries, the oldest first. An item that is read again on the same day gets no second entry.
     pub reads: Vec<AssistantRead>,
-    /// When the background cleanup (sweeper) removes this record.
+    /// When the background cleanup removes this record.
     pub expires: Timestamp,
 }
 
@@ -47,11 +48,11 @@ pub struct AssistantRead {
 pub enum ReadItem {
     /// The names and message counts of the account's folders.
     Folders,
-    /// The sender, recipients, subject and first words of a message, as a result of a search.
+    /// The assistant has seen the sender, recipients, subject and first words of this message, in the results of a search.
     Preview(MessageId),
     /// The text of a message.
     Message(MessageId),
-    /// The part of a message with this number.
+    /// The assistant has read an attachment: the part with this number of this message.
     Attachment(MessageId, u32),
     /// The calendar events between two times.
     Events(Timestamp, Timestamp),

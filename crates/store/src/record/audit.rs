@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// Maximum size in bytes of a text field of an audit entry.
 pub const MAX_AUDIT_TEXT_OCTETS: usize = 1024;
-/// Maximum size in bytes of the command line in an audit entry. This is the longest line that the shell accepts.
+/// Maximum size in bytes of the command line in an audit entry. This is the longest line that the administration shell accepts.
 pub const MAX_AUDIT_LINE_OCTETS: usize = 64 << 10;
 /// Maximum size in bytes of the details of an audit entry.
 pub const MAX_AUDIT_DETAIL_OCTETS: usize = 64 << 10;
@@ -17,11 +17,11 @@ pub struct AuditEntry {
     pub id: ReceiptId,
     /// When the operation was requested.
     pub at: Timestamp,
-    /// Who requested the operation: the user of the operating system, or a signal.
+    /// Who requested the operation: the name of an operating system user, or the Unix signal that triggered it.
     pub who: String,
     /// The command line without secrets.
     pub line: String,
-    /// The reason that was given.
+    /// The reason that the administrator gave for the operation.
     pub reason: Option<String>,
     /// How many objects the operation changes.
     pub touches: u64,
@@ -74,8 +74,8 @@ impl AuditOutcome {
 }
 
 impl AuditEntry {
-    /// Truncates the entry's texts to their size limits. An inverse command line that is too long is dropped instead, because a
-    /// truncated one would revert something else.
+    /// Truncates the entry's texts to their size limits. The command line that reverts the operation (`inverse`) is an exception:
+    /// if it is too long, it is dropped instead, because a truncated one would revert something else.
     #[must_use]
     pub fn fitting(self) -> Self {
         let outcome = match self.outcome {
@@ -95,7 +95,7 @@ impl AuditEntry {
         }
     }
 
-    /// Whether both entries describe the same request, whatever their outcomes.
+    /// Whether both audit entries describe the same request of an administrator, even if their outcomes differ.
     #[must_use]
     pub fn is_same_request(&self, other: &Self) -> bool {
         self.id == other.id

@@ -52,12 +52,12 @@ pub struct Network {
     prefix: u8,
 }
 
-/// Bits before the IPv4 address in an IPv4-mapped address.
+/// The number of bits before the IPv4 address in an IPv4-mapped IPv6 address (`::ffff:a.b.c.d`).
 const IPV4_MAPPED_PREFIX_BITS: u8 = 96;
 
 impl Network {
-    /// Returns the network that contains `address` and has this prefix length, counted in the address's own family. A prefix
-    /// longer than the address means the address alone.
+    /// Returns the network that contains `address` and has this prefix length, which counts up to 32 for IPv4 and up to 128 for
+    /// IPv6. A longer prefix gives a network of just that address.
     #[must_use]
     pub fn of(address: IpAddr, prefix: u8) -> Self {
         let address = address.to_canonical();
@@ -111,8 +111,8 @@ impl Network {
         (self.bits.to_be_bytes(), self.prefix)
     }
 
-    /// Makes a network from its first address and prefix length, as [`octets_and_prefix`](Self::octets_and_prefix) returns them. Returns `None` if the
-    /// prefix is too long, or if host bits are set.
+    /// Makes a network from its first address and prefix length, as [`octets_and_prefix`](Self::octets_and_prefix) returns them.
+    /// Returns `None` if the prefix is too long, or if host bits are set.
     pub(crate) fn from_octets_and_prefix(octets: [u8; 16], prefix: u8) -> Option<Self> {
         if prefix > 128 {
             return None;

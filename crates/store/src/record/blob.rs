@@ -26,8 +26,8 @@ impl BlobRef {
         self.checksum == *checksum || self.checksum == UNKNOWN_CHECKSUM
     }
 
-    /// Returns the blob's id if it differs from the id of `message`, and `None` if the two are equal, as they usually are.
-    /// Records store a blob id only if it differs.
+    /// Returns the blob's id if it differs from the id of `message`, and `None` if the two are equal, as they usually are. To
+    /// save space, the records of messages store a blob id only if it differs.
     pub(crate) fn id_if_different_from(&self, message: MessageId) -> Option<BlobId> {
         (self.id.id() != message.id()).then_some(self.id)
     }

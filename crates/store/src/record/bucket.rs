@@ -25,7 +25,7 @@ records! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnClaim(pub Id);
 
-/// The name of an object in the bucket. No name is used for two uploads.
+/// The name of an object in the S3 bucket. Each upload gets a new name, so no object is ever overwritten.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObjectName {
     /// The tenant that owns the blob.
@@ -51,7 +51,7 @@ impl fmt::Display for ObjectName {
     }
 }
 
-/// A bucket object that has replaced local chunks of a blob.
+/// An object in the S3 bucket that holds chunks of a blob, in place of the chunks in the local store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredObject {
     /// The object's name in the bucket.
@@ -60,8 +60,8 @@ pub struct StoredObject {
     pub octets: u64,
     /// The BLAKE3 hash of the object.
     pub checksum: [u8; 32],
-    /// A copy of the blob's record, without its reference count. The salvage of a damaged store needs this copy, because it
-    /// cannot compute size and checksum from data that is in the bucket.
+    /// A copy of the blob's record, without its reference count. The recovery of a damaged store needs this copy, because it
+    /// cannot compute the blob's size and checksum from data that is in the S3 bucket.
     pub blob: BlobRow,
 }
 

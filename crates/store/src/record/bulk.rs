@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::mailbox_key::MailboxKey;
 
-/// One step of a bulk job: the work for one command, on at most [`MAX_COPIED`](crate::command::MAX_COPIED) messages.
+/// One step of a bulk job, which is a large copy, move or deletion of messages. A step is the work of one transaction, on at most
+/// [`MAX_COPIED`](crate::command::MAX_COPIED) messages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BulkStep {
     /// The mailbox from which the step removes messages.
@@ -21,10 +22,10 @@ pub struct BulkStep {
 pub enum BulkRemoval {
     /// The messages are expunged.
     Expunge,
-    /// The messages move to this mailbox, to which the user had these rights.
+    /// The messages move to this mailbox. The rights are those that the user had to that mailbox when the move was requested.
     MoveTo(MailboxKey, Rights),
-    /// Undoes a copy. The step's messages are copies, and their originals have these UIDs in this mailbox, in the same order. A
-    /// copy is deleted only if its original still exists: the user may have seen the copy, and deleted the original for that
-    /// reason.
+    /// Rolls back a large copy of messages by deleting the copies. The fields are the mailbox of the originals and their UIDs, in
+    /// the same order as the copies. A copy is deleted only if its original still exists: the user may have seen the copy, and
+    /// deleted the original for that reason.
     UndoCopyOf(MailboxKey, Vec<Uid>),
 }

@@ -15,7 +15,8 @@ pub struct Roster {
     pub authority: String,
     /// The private key of the cluster's certificate authority, in PEM.
     pub authority_key: String,
-    /// The newest data format that may be written. All members support this format.
+    /// The cluster's format level: the newest version of the stored data format that nodes may write. All members support this
+    /// version.
     pub format_level: u32,
     /// The highest node number that was ever assigned. Numbers are never reused.
     pub last_number: u16,

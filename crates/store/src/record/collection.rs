@@ -21,13 +21,14 @@ use super::{
     mailbox::{ModSeq, Uid},
 };
 
-/// How many collections (calendars, address books and the like) an account may have: one command must be able to delete them all.
+/// How many collections (calendars, address books and the like) an account may have. The limit exists because deleting the
+/// account must delete them all in one transaction.
 pub const MAX_COLLECTIONS: usize = 200;
-/// How many items a collection may have.
+/// How many items (such as events, contacts or files) one collection may have.
 pub const MAX_ITEMS: usize = 1_000_000;
-/// Maximum size in bytes of the name of a collection or item, of a UID and of a media type.
+/// Maximum size in bytes of each of these texts: the name of a collection or item, an iCalendar or vCard UID, and a media type.
 pub const MAX_NAME_OCTETS: usize = 1024;
-/// How many folders may be above an item.
+/// How deeply file folders may be nested: the most ancestor folders that an item may have.
 pub const MAX_DEPTH: usize = 64;
 /// Content of up to this many bytes is stored inline in the item's record, so that one scan lists a calendar with its data.
 pub const MAX_INLINE_OCTETS: usize = 8 << 10;
@@ -36,7 +37,7 @@ const MIN_ITEM_OCTETS: u64 = 128;
 /// The parent id of top-level items, which are in no folder.
 pub const TOP: Uid = Uid::new(0);
 
-/// The properties of a collection or item, by name. The store does not interpret them.
+/// The WebDAV properties of a collection (such as a calendar) or of one of its items, by name. The store does not interpret them.
 pub type Properties = BTreeMap<String, String>;
 
 /// Returns the total size in bytes of the names and values of properties.
@@ -85,7 +86,7 @@ impl CollectionKind {
         }
     }
 
-    /// The name of the collection of this kind that every account has.
+    /// Returns the name of the default collection of this kind, such as the default calendar, which every account has.
     #[must_use]
     pub const fn default_name(self) -> &'static str {
         self.word()
@@ -116,14 +117,14 @@ pub enum AccessLevel {
 /// The ids of the collections (calendars, address books and file folders) that an account owns or has access to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectionList {
-    /// The collections that the account owns.
+    /// The collections (such as calendars and address books) that the account owns.
     pub own: BTreeSet<MailboxId>,
     /// The collections that are shared with the account, each with its owner. Deleted collections stay listed until the next
     /// change of sharing.
     pub shared: BTreeSet<(AccountId, MailboxId)>,
 }
 
-/// The name, properties and shares of a collection: the data that does not change with its items.
+/// The name, properties and sharing of a collection (such as a calendar): the data that does not change with its items.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectionRow {
     /// The account that owns the collection.
@@ -138,16 +139,17 @@ pub struct CollectionRow {
     pub properties: Properties,
     /// The other accounts that have access. Deleted accounts stay listed until the next change of sharing.
     pub shares: BTreeMap<AccountId, Share>,
-    /// The secret of the collection's public link.
+    /// The secret in the URL under which the collection (such as a calendar) is published; `None` if it has no public link.
     pub link: Option<[u8; 16]>,
 }
 
-/// The access of another account to a collection.
+/// The access that the owner of a collection (such as a calendar) has granted to one other account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Share {
     /// What the other account may do with the collection.
     pub access: AccessLevel,
-    /// The other account's own properties, such as a colour, which it sees instead of the owner's.
+    /// The WebDAV properties, such as a colour, that the account with whom the collection is shared has set for itself. That
+    /// account sees them instead of the owner's properties.
     pub properties: Properties,
 }
 
@@ -160,8 +162,8 @@ pub struct CollectionState {
     pub last_id: Uid,
     /// The MODSEQ of the collection's newest change. No two changes have the same MODSEQ.
     pub modseq: ModSeq,
-    /// The records of removed items up to this MODSEQ were deleted, so a client with an older sync token must read everything
-    /// again.
+    /// The MODSEQ up to which the records of removed items have expired and were deleted. A client with an older sync token
+    /// cannot be told what was removed, and must read the whole collection again.
     pub floor: ModSeq,
     /// How many items the collection has.
     pub items: u32,
@@ -170,7 +172,7 @@ pub struct CollectionState {
 }
 
 impl CollectionState {
-    /// The counters of an empty collection.
+    /// Creates the counters of an empty collection, such as a new calendar.
     pub(crate) const fn new(owner: AccountId) -> Self {
         Self {
             owner,
@@ -248,8 +250,8 @@ pub struct Item {
     pub uid: Option<String>,
     /// The facts about an iCalendar object that queries need, so that they need not parse it.
     pub outline: Option<ItemOutline>,
-    /// The earliest end time, in Unix seconds, that this event or task has had in any of its versions. If a client syncs only
-    /// items after some date, and this time is before that date, the client may never have received the item.
+    /// The earliest end time, in Unix seconds, that this event or task has had in any of its versions. It matters for clients
+    /// that sync only events after some date: if this time is before that date, such a client may never have received the item.
     pub lowest_end: i64,
     /// The WebDAV properties that clients have set on the item. RFC 4918 §4
     pub properties: Properties,
@@ -299,7 +301,7 @@ impl Item {
 pub enum ItemContent {
     /// Inline in the item's record: at most [`MAX_INLINE_OCTETS`] bytes.
     Inline(Bytes),
-    /// In a blob, to which the item has a reference.
+    /// The content is stored separately, in a blob on which the item holds a reference.
     Blob(BlobRef),
 }
 
@@ -325,7 +327,7 @@ impl ItemContent {
     }
 }
 
-/// The facts about an iCalendar object that are known without parsing it.
+/// The facts about an iCalendar object, such as its time span, that are stored beside it so that queries need not parse it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ItemOutline {
     /// The name of the object's components, such as `VEVENT`.
@@ -344,11 +346,13 @@ pub struct ItemOutline {
     pub private: bool,
 }
 
-/// The value of an entry in an index of items: the id of the item.
+/// The value of an entry in an index of a collection's items (by name, UID or MODSEQ): the id of the item that the entry points
+/// to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IndexedItem(pub Uid);
 
-/// Records that an item was removed, or moved away from this name, so that clients can sync the removal.
+/// Records that an item (such as an event, contact or file) was deleted, renamed or moved away, so that clients can sync the
+/// removal of its old name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemovedItem {
     /// The id that the item had in the collection.
@@ -409,7 +413,7 @@ pub fn is_within(path: &str, folder: &str) -> bool {
     rest.is_some_and(|rest| folder.is_empty() || rest.is_empty() || rest.starts_with('/'))
 }
 
-/// The locks in a collection.
+/// The WebDAV locks on the files and folders in one collection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileLocks(pub Vec<FileLock>);
 
@@ -483,7 +487,8 @@ pub enum Wipe {
 pub struct Bookable {
     /// Whether the account is a room or another resource.
     pub kind: BookableKind,
-    /// A counter that each booking raises by compare and swap, so that two concurrent bookings cannot both succeed.
+    /// A counter that each booking of the room or resource increments by compare-and-swap, so that two concurrent bookings cannot
+    /// both succeed.
     pub bookings: u64,
 }
 

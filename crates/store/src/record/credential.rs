@@ -1,4 +1,4 @@
-//! References to credentials, and the facts by which the directory decides whether a credential is still valid.
+//! References to credentials, and the facts by which the server decides whether a credential is still valid.
 //!
 //! The fields of a record are stored by position, so released records cannot grow. These facts are therefore separate records.
 //! Each is committed in one batch with the record that it describes, and only when all nodes of a cluster support data format
@@ -45,7 +45,8 @@ impl fmt::Display for Fingerprint {
 /// reference is not secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CredentialRef {
-    /// The account that the credential acts as. Administrators without an account and their tokens have none.
+    /// The account that the credential acts as. `None` for an administrator who has no account, and for such an administrator's
+    /// tokens.
     pub account: Option<AccountId>,
     /// The account's [epoch](AccessEpoch::number) when the credential was presented. The epoch changes when the account is
     /// secured after a break-in, which makes this reference invalid.
@@ -58,29 +59,31 @@ pub struct CredentialRef {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum CredentialSource {
-    /// The account's password, by the fingerprint of its hash or of its entry in an LDAP directory.
+    /// The account's password, identified by the fingerprint (a short digest) of its stored hash, or of the account's entry in an
+    /// LDAP directory.
     Password(Fingerprint),
-    /// An app password, by the fingerprint of its hash.
+    /// An app password, identified by the fingerprint (a short digest) of its stored hash.
     AppPassword(Fingerprint),
     /// The web session of an account, by its id.
     Session(String),
     /// A token, or an administrator from the OpenID provider, by the id of its stored credential.
     Token(String),
-    /// A client certificate, with the end of its validity.
+    /// A TLS client certificate. The value is the time at which the certificate expires.
     Certificate(Timestamp),
     /// A login that another party has verified: the OpenID provider by an access token, or a trusted proxy.
     External,
-    /// An administrator of this machine, or the configuration.
+    /// No credential was presented: the action comes from a local administrator of this machine, or from the configuration.
     Local,
 }
 
-/// The current "epoch" of an account: a number that changes when the account is secured after a break-in. The change ends all
-/// sessions, links and other things that the account's earlier credentials have opened or created.
+/// The current "epoch" of an account: a number that changes when the account is secured after a break-in. The change revokes all
+/// sessions, links and the like that were created with the account's earlier credentials.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessEpoch {
-    /// A random number, so that no earlier epoch can return. An account without this record has epoch 0.
+    /// The value of the account's epoch, whose change revokes all earlier sessions and links. It is random, so that an earlier
+    /// value cannot recur. An account without this record has epoch 0.
     pub number: u64,
-    /// When the account was secured.
+    /// When the account was secured after a break-in, which revoked its earlier sessions and links.
     pub since: Timestamp,
 }
 
@@ -97,7 +100,7 @@ pub struct SessionDetails {
     pub passkey: Option<Fingerprint>,
     /// Whether the user has asked to stay logged in on this device.
     pub is_remembered: bool,
-    /// The last request that used the account's administrative role; written at most every few minutes.
+    /// The session's last request that used the account's administrative role. The value is updated at most every few minutes.
     pub last_administered: Option<RoleUse>,
 }
 
@@ -106,21 +109,22 @@ pub struct SessionDetails {
 pub struct RoleUse {
     /// When the request came.
     pub at: Timestamp,
-    /// When the user had last authenticated, by login or re-authentication, according to the request's cookie. The request
-    /// extends the idle timeout of the administrative role only for cookies from that authentication or a later one, so that a
-    /// stolen older cookie gains nothing.
+    /// When the user had last authenticated, by login or re-authentication, according to the request's cookie. The administrative
+    /// role lapses when it is idle. This request keeps the role active only for cookies from that authentication or a later one,
+    /// so that the user's activity does not prolong a stolen older cookie.
     pub proved: Timestamp,
 }
 
 /// A tenant's policy for the web sessions of its accounts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionPolicy {
-    /// Idle days after which a remembered device must log in again. With 0, no device is remembered.
+    /// After how many days without use a device on which the user chose to stay logged in must log in again. With 0, users cannot
+    /// stay logged in.
     pub remember_days: u32,
 }
 
 impl SessionPolicy {
-    /// The default for `remember_days`, which a tenant can only shorten.
+    /// The default and the maximum for `remember_days`, the number of days that an unused device stays logged in.
     pub const MAX_REMEMBER_DAYS: u32 = 90;
 }
 
@@ -137,7 +141,7 @@ impl Default for SessionPolicy {
 pub struct Provenance {
     /// The link, subscription or action works only while this credential is valid.
     pub credential: CredentialRef,
-    /// When the background cleanup (sweeper) may remove this record. With `None`, the record is removed together with the link,
+    /// When the background cleanup may remove this record. With `None`, the record is removed together with the link,
     /// subscription or action.
     pub expires: Option<Timestamp>,
 }

@@ -20,7 +20,7 @@ pub const MAX_DKIM_KEYS: usize = 16;
 pub const MAX_PRIVATE_KEY_OCTETS: usize = 4096;
 /// How many addresses an alias may point to.
 pub const MAX_ALIAS_TARGETS: usize = 10_000;
-/// How many identities an account may have.
+/// How many identities (addresses or domains that it may send as) an account may have.
 pub const MAX_IDENTITIES: usize = 100;
 /// How many application passwords an account may have.
 pub const MAX_APP_PASSWORDS: usize = 50;
@@ -32,7 +32,7 @@ pub const APP_PASSWORD_HASH_OCTETS: usize = 32;
 pub const MAX_PASSWORD_OCTETS: usize = 1024;
 /// Maximum size in bytes of a password's SCRAM verifier.
 pub const MAX_SCRAM_OCTETS: usize = 1024;
-/// Size in bytes of a [`DecoyKey`].
+/// Size in bytes of a [`DecoyKey`], the secret from which fake SCRAM salts for unknown accounts are derived.
 pub const DECOY_KEY_OCTETS: usize = 32;
 
 /// A tenant: an organisation with its own domains, accounts and limits.
@@ -128,16 +128,16 @@ pub enum AddressOwner {
     Account(AccountId),
     /// An alias with at most [`MAX_ALIAS_TARGETS`] target addresses. Without any target, the mail is discarded.
     Alias(Vec<EmailAddress>),
-    /// The members of a mailing list.
+    /// The address belongs to this mailing list, whose members get the mail.
     List(Box<MailingList>),
 }
 
 /// An address or a domain that an account may use as its sender.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Identity {
-    /// An address, with any `+tag`.
+    /// The account may send from this address, also with any `+tag` after the local part.
     Address(EmailAddress),
-    /// Every address of a domain.
+    /// The account may send from every address of this domain.
     Domain(DomainName),
 }
 
@@ -181,7 +181,7 @@ pub struct Password {
 }
 
 impl Password {
-    /// A password without a SCRAM verifier.
+    /// Creates a stored password from its hash alone, without a SCRAM verifier.
     #[must_use]
     pub fn hashed(hash: impl Into<String>) -> Self {
         let hash = hash.into();

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 pub struct DmarcCounts {
     /// The domain's DMARC policy as it was last seen, as XML.
     pub policy: String,
-    /// The number of messages by client IP address and authentication results. The results are XML.
+    /// The number of messages for each pair of client IP address and authentication results. The results are stored as the XML
+    /// that the report will contain.
     pub rows: BTreeMap<(IpAddr, String), u64>,
 }
 

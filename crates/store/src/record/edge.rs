@@ -10,37 +10,40 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Edge {
-    /// The address to which this server connects to reach the edge.
+    /// The address to which this server connects to reach the edge, the rented server that lends its public IP address.
     pub address: SocketAddr,
-    /// The key with which this server authenticates to this edge. The key is used for no other edge.
+    /// The private key and certificate with which this server authenticates to this edge (a rented front server). They are used
+    /// for no other edge.
     pub key: LinkKey,
-    /// The names of the listeners to open on the edge. An empty list means the listeners that listen on all addresses.
+    /// The names of the configured listeners whose ports the edge (a rented front server) opens on behalf of this server. An
+    /// empty list means all listeners that are bound to the wildcard address.
     pub listeners: Vec<String>,
-    /// Whether the edge is only invited or has joined.
+    /// Whether the edge (a rented front server) has only been invited, or has used its invitation and joined.
     pub standing: EdgeStanding,
-    /// The public IP addresses of the edge; empty until the edge has joined.
+    /// The public IP addresses that the edge (a rented front server) lends to this server; empty until the edge has joined.
     pub public_addresses: Vec<IpAddr>,
 }
 
-/// Whether an edge has joined, which decides how this server authenticates it.
+/// Whether an edge (a rented front server) has used its invitation yet, which decides how this server authenticates the edge.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum EdgeStanding {
-    /// The edge has not joined yet, and authenticates with the token of its invitation.
+    /// The edge (a rented front server) has not joined yet, and authenticates with the token of its invitation.
     Invited {
         /// The secret in the invitation token.
         secret: [u8; 16],
         /// The time from which the invitation token is refused.
         expires: Timestamp,
     },
-    /// The edge has joined, and authenticates with its certificate.
+    /// The edge (a rented front server) has joined, and authenticates with its certificate.
     Joined {
         /// The BLAKE3 hash of the certificate.
         fingerprint: [u8; 32],
     },
 }
 
-/// The key and certificate with which one side of a link to an edge authenticates.
+/// The private key and certificate with which one side authenticates on the TLS link between this server and an edge (a rented
+/// front server).
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LinkKey {
@@ -51,7 +54,7 @@ pub struct LinkKey {
 }
 
 impl Edge {
-    /// Creates the record of an edge whose public addresses are not known yet.
+    /// Creates the record of an edge (a rented front server) whose public IP addresses are not known yet.
     #[must_use]
     pub const fn new(
         address: SocketAddr,
@@ -68,7 +71,7 @@ impl Edge {
         }
     }
 
-    /// Whether the edge's invitation has expired without being used.
+    /// Whether the invitation for this edge (a rented front server) has expired without being used.
     #[must_use]
     pub fn has_expired(&self, now: Timestamp) -> bool {
         matches!(self.standing, EdgeStanding::Invited { expires, .. } if expires <= now)

@@ -32,7 +32,7 @@ macro_rules! types {
     };
 }
 
-// Event types are stored by their position, so add new types at the end.
+// Event types are stored by their position in this list, so add new types at the end.
 types! {
     /// The messages of a mailbox, or the mailboxes of an account, have changed.
     MailboxChanged = "mailbox.changed";
@@ -46,7 +46,7 @@ types! {
     MessageBounced = "message.bounced";
     /// The mail queue has changed. Webhooks do not get this event, because their own calls change the queue.
     QueueChanged = "queue.changed";
-    /// An actor has crashed.
+    /// An actor (a supervised part of the server, such as a connection or a queue) has crashed.
     ActorCrashed = "actor.crashed";
     /// A tenant has nearly reached a limit.
     LimitNear = "limit.near";
@@ -54,12 +54,12 @@ types! {
     CertificateExpiring = "certificate.expiring";
     /// A backup was taken.
     BackupDone = "backup.done";
-    /// The outcome of a change was written to the audit log.
+    /// The outcome of an administrator's operation was written to the audit log.
     AuditWritten = "audit.written";
     /// An administrator tests a webhook.
     WebhookTest = "webhook.test";
-    /// The items of a collection (such as a calendar or address book) have changed, or an account's list of collections or
-    /// devices has.
+    /// The items of a collection (such as a calendar or address book) have changed, or an account's list of collections or of
+    /// ActiveSync devices has changed.
     CollectionChanged = "collection.changed";
 }
 
@@ -123,8 +123,8 @@ pub struct MailboxFacts {
     pub unseen: u32,
 }
 
-/// Derives an id from another id and a number. The new id has the same time and node, but a hash in place of the counter,
-/// because a counter would reveal how busy other tenants are.
+/// Derives an id from another id and a number. The new id has the same timestamp and node number as `from`. Its last part is a
+/// hash instead of the node's usual id counter, because that counter would reveal how busy other tenants are.
 #[must_use]
 pub fn derived_id(from: Id, number: usize) -> Id {
     let mut hasher = blake3::Hasher::new();

@@ -30,8 +30,8 @@ pub struct ExpungedMessage {
     pub message: MessageId,
     /// The blob with the message's data.
     pub blob: BlobId,
-    /// The header fields that the delivery added before the data. The rest of the message's summary is computed again after a
-    /// restore.
+    /// The header fields that the delivery added before the data. The message's IMAP envelope and body structure are not kept,
+    /// but are computed again after a restore.
     pub prefix: Bytes,
     /// The message's size in bytes, including `prefix`.
     pub size: u64,
@@ -53,7 +53,7 @@ pub struct KeptMailbox {
     pub keywords: Keywords,
 }
 
-/// While this record exists, deleted messages are kept for undelete. The server writes the record according to its settings,
-/// which commands cannot read.
+/// While this record exists, deleted messages are kept so that users can restore them. The server writes the record to reflect a
+/// setting, because the store's commands cannot read the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeepsExpunged;

@@ -20,8 +20,8 @@ records! {
     RefusedLogins: "refused logins of a connected account",
 }
 
-/// All mailboxes at other providers ("connected accounts") from which one local account fetches mail. They share a record, so
-/// that compare and swap enforces the limit on their number.
+/// All mailboxes at other providers ("connected accounts") from which one local account fetches mail. They are in one record that
+/// is replaced by compare-and-swap, so that concurrent additions cannot exceed the limit on their number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectedAccounts(pub Vec<ConnectedAccount>);
 
@@ -37,7 +37,7 @@ pub struct ConnectedAccount {
     pub protocol: FetchProtocol,
     /// The provider's server from which mail is fetched.
     pub server: ProviderServer,
-    /// The SMTP server for mail from `address`.
+    /// The provider's SMTP server, through which mail from `address` is sent, if the user has entered one.
     pub send_through: Option<ProviderServer>,
     /// The login name at the provider, for both fetching and sending.
     pub user: String,
@@ -45,11 +45,11 @@ pub struct ConnectedAccount {
     pub password: SealedPassword,
     /// How long a fetched message stays at the provider; forever if `None`.
     pub delete_after: Option<Duration>,
-    /// Whether mail is fetched.
+    /// Whether fetching from this provider is active, paused by the user, or stopped because of a wrong password.
     pub state: SourceState,
 }
 
-/// How mail is fetched.
+/// The protocol with which mail is fetched from another provider.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FetchProtocol {
     /// IMAP: mail is fetched from the INBOX, with IDLE if the server supports it.
@@ -76,10 +76,10 @@ impl fmt::Display for ProviderServer {
     }
 }
 
-/// Whether mail is fetched from a connected account.
+/// Whether mail is currently fetched from a connected account, which is a user's mailbox at another provider.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SourceState {
-    /// An actor fetches the mail.
+    /// Mail is being fetched from the provider.
     Active,
     /// The user has paused fetching. Sending through the provider still works.
     Paused,
@@ -98,7 +98,8 @@ pub struct SealedPassword {
     pub bytes: Bytes,
 }
 
-/// The key that encrypts the passwords of a tenant's connected accounts while the setting `fetch.key` is not set.
+/// The key that encrypts the passwords that a tenant's users have stored for other mail providers. It is used while the setting
+/// `fetch.key` is not set.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PasswordKey(pub [u8; 32]);
 
@@ -108,11 +109,11 @@ impl fmt::Debug for PasswordKey {
     }
 }
 
-/// The progress of fetching from a connected account. Every commit of the fetching actor replaces this record by compare and
-/// swap, so two actors cannot both accept a message.
+/// The progress of fetching from a user's mailbox at another provider. Each commit of the fetching task replaces this record by
+/// compare-and-swap, so that two concurrent tasks cannot both accept the same message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FetchProgress {
-    /// A counter that grows with every commit of the fetching actor.
+    /// A counter that grows with every commit of the task that fetches the mail, so that a compare-and-swap notices each commit.
     pub revision: u64,
     /// How many messages were fetched and accepted so far.
     pub fetched: u64,
@@ -120,13 +121,14 @@ pub struct FetchProgress {
     pub last_message: Option<MessageId>,
     /// Whether all mail that the provider had when the account was connected has been fetched.
     pub has_caught_up: bool,
-    /// How many messages stay at the provider because they are too large or unreadable, or a scanner has refused them.
+    /// How many messages stay at the provider because they are too large or unreadable, or a spam or virus scanner has refused
+    /// them.
     pub left_behind: u64,
     /// The failure that currently prevents fetching, if any.
     pub trouble: Option<FetchTrouble>,
 }
 
-/// A temporary failure to fetch mail from a connected account.
+/// A temporary failure to fetch mail from a user's mailbox at another provider.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FetchTrouble {
     /// When the first of the consecutive failures happened.
@@ -139,11 +141,11 @@ pub struct FetchTrouble {
     pub is_reported: bool,
 }
 
-/// The logins in a row that a provider has refused, although the password has worked before.
+/// The consecutive logins that another mail provider has refused, although the stored password has worked before.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefusedLogins {
-    /// A hash of the encrypted password that the provider refused. The hash differs each time that a password is entered, even if
-    /// the password is the same.
+    /// A hash of the encrypted password that the provider refused, which shows whether the user has entered a password since. The
+    /// encryption is randomised, so the hash differs even if the user enters the same password again.
     pub password_digest: [u8; 32],
     /// How many logins in a row the provider has refused: at least 1.
     pub count: u32,
@@ -166,13 +168,14 @@ pub struct FetchedMessage {
 /// What became of a fetched message. Only a delivered message is ever deleted at the provider.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FetchOutcome {
-    /// The message entered the spool with this id.
+    /// The fetched message has entered the mail queue with this id, and its delivery is not confirmed yet.
     Accepted(MessageId),
     /// The message was delivered here, as its delivery history has confirmed.
     Delivered(MessageId),
     /// The local account already had the message. Also used if the delivery could not be confirmed, because the message's
     /// delivery history had expired.
     AlreadyHere,
-    /// A scanner has refused the message, it was larger than the provider had said, or it left the queue undelivered.
+    /// The message was not delivered here: a spam or virus scanner has refused it, it was larger than the provider had said, or
+    /// it left the queue undelivered.
     Refused,
 }

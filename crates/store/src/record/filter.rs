@@ -4,9 +4,9 @@ use bytes::Bytes;
 use message::{id::CommandId, time::Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// The most messages that one account may label implicitly, such as by reading them, in one day (UTC).
+/// The most messages a day (UTC) that the spam filter learns from one account's indirect actions, such as reading or answering.
 pub const MAX_IMPLICIT_A_DAY: usize = 200;
-/// The most messages of one sender that an account may label implicitly in one day (UTC).
+/// The most messages of one sender a day (UTC) that the spam filter learns from an account's indirect actions, such as reading.
 pub const MAX_IMPLICIT_OF_SENDER: usize = 5;
 
 /// The counters and settings of one model of the spam filter.
@@ -20,16 +20,17 @@ pub struct Training {
     pub spam: u32,
     /// Whether the account lets the server-wide spam model learn from the messages that the account has labelled.
     pub is_shared: bool,
-    /// The day to which `senders` applies, in days since 1970.
+    /// The day, counted from 1970, for which the field `senders` counts the messages that were learned from indirect actions such
+    /// as reading.
     day: u64,
-    /// A hash of the sender of each message that was labelled implicitly (such as by reading it) on `day`. The list enforces the
-    /// daily limits on such labels.
+    /// A hash of the sender of each message that the spam filter has learned on `day` from an indirect action, such as reading.
+    /// The list serves to enforce the daily limits on such learning.
     senders: Vec<u32>,
 }
 
 impl Training {
-    /// Counts a label that was inferred from an action such as reading, for a message of this sender. Returns false, and counts
-    /// nothing, if a daily limit is reached.
+    /// Counts a message of this sender that the spam filter is to learn from an indirect action, such as reading. Returns false,
+    /// and counts nothing, if a daily limit on such learning is reached.
     pub fn count_implicit(&mut self, sender: u32, now: Timestamp) -> bool {
         let day = now.as_secs() / (24 * 60 * 60);
         if day != self.day {
@@ -60,7 +61,7 @@ impl Training {
 pub struct TrainingEvent {
     /// Whether the message is spam, and how that is known.
     pub label: Label,
-    /// The message's previous label, which is restored if the message is moved back.
+    /// The message's previous classification as spam or ham. It is restored if the user moves the message back to where it was.
     pub replaced: Option<Label>,
     /// Hashes of the message's tokens, encoded by the crate `spam-classifier`.
     pub tokens: Bytes,
@@ -84,9 +85,9 @@ pub enum LabelSource {
     File,
     /// The message was moved or copied to or from Junk.
     Move,
-    /// The message was read, answered or filed, or it expired in Junk.
+    /// The classification is inferred: the user has read, answered or filed the message, or has left it to expire in Junk.
     Implicit {
-        /// A hash of the message's sender, for the daily limit of implicit labels per sender.
+        /// A hash of the message's sender, for the daily limit on how many inferred classifications one sender may get.
         sender: u32,
     },
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// What a tenant wants done with mail that fails a check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InboundPolicy {
-    /// The name of the action, spelled as in the configuration.
+    /// The name of the action for incoming mail that fails a check, spelled as in the configuration.
     pub action: String,
 }
 

@@ -13,7 +13,8 @@ pub const MAX_LIST_NAME_OCTETS: usize = 100;
 /// The settings of a mailing list. They are stored in the record of the list's address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MailingList {
-    /// The id of the list. Members and tokens refer to this id, so that a new list with an old address inherits neither.
+    /// The id of the list. Member records and the list's tokens refer to this id rather than to the address, so that a new list
+    /// with the address of a deleted list inherits neither.
     pub id: Id,
     /// The list's display name, shown in the List-Id header field; may be empty.
     pub name: String,
@@ -21,8 +22,8 @@ pub struct MailingList {
     pub policy: PostingPolicy,
     /// The moderators, who may always post and are notified of held posts.
     pub moderators: Vec<EmailAddress>,
-    /// A counter that grows when members are added, so that the store rejects a command whose caller has not seen the new
-    /// members.
+    /// A counter that grows when members are added to the list. A command that was built before the addition has an older value,
+    /// and the store rejects it.
     pub revision: u64,
 }
 
@@ -37,7 +38,7 @@ pub enum PostingPolicy {
     Moderated,
 }
 
-/// Marks a post in the spool that was held for a moderator. The post may have been approved since.
+/// Marks a queued mailing list post that was held for a moderator. The post may have been approved since.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldPostMark;
 

@@ -17,10 +17,11 @@ records! {
 /// The account to which an additional login name belongs. The name is free for others while that account is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoginNameOwner {
-    /// The tenant of the account, which says in which shard to look for the account.
+    /// The tenant of the account. If the store is split over several databases (shards), the tenant decides which one has the
+    /// account.
     pub tenant: TenantId,
-    /// The account's id rather than its address, so that the login name follows a rename, and the next holder of the address
-    /// does not inherit the name.
+    /// The account's id rather than its address, so that the login name follows a rename, and a later account with the same
+    /// address does not inherit the name.
     pub account: AccountId,
 }
 

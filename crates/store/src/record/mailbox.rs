@@ -12,10 +12,11 @@ pub use message::mailbox::*;
 
 /// Maximum size in bytes of the header fields that a delivery adds before a message.
 pub const MAX_PREFIX_OCTETS: usize = 3 << 10;
-/// Maximum size in bytes of a stored message summary. A larger summary is not stored, but computed on request.
+/// Maximum size in bytes of a message's stored IMAP summary (envelope, body structure and header fields). A larger summary is not
+/// stored, but computed on request.
 pub const MAX_SUMMARY_OCTETS: usize = 12 << 10;
 
-/// The mailboxes of a new account.
+/// The mailboxes that every new account gets, each with its special use (RFC 6154).
 pub(crate) const DEFAULT_MAILBOXES: [(&str, Option<SpecialUse>); 6] = [
     ("INBOX", None),
     ("Drafts", Some(SpecialUse::Drafts)),
@@ -28,7 +29,7 @@ pub(crate) const DEFAULT_MAILBOXES: [(&str, Option<SpecialUse>); 6] = [
 /// An entry in the index of mailbox names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Named {
-    /// The id of the mailbox that has the name in the key.
+    /// The id of the mailbox. Its name is in the key of this index entry.
     pub mailbox: MailboxId,
 }
 
@@ -76,7 +77,8 @@ pub struct MailboxState {
 pub struct MailboxMessage {
     /// The id under which the message was accepted.
     pub message: MessageId,
-    /// The id of the message's blob, if it differs from the message's id. In stores of format 3 the two ids were different.
+    /// The id of the message's blob, if it differs from the message's id. They differ for messages that were stored in version 3
+    /// of the store format.
     pub other_blob: Option<BlobId>,
     /// The message's size in bytes, including the header fields that the delivery [added](MessageSummary::prefix): RFC822.SIZE
     /// of IMAP.
@@ -85,10 +87,11 @@ pub struct MailboxMessage {
     pub flags: StoredFlags,
     /// The date that IMAP reports as INTERNALDATE.
     pub internal_date: Timestamp,
-    /// The MODSEQ at which the message was appended. Messages with higher UIDs have higher values, except for values up to the
-    /// mailbox's `vanished_floor`, which a migration may have inserted out of order.
+    /// The MODSEQ at which the message was appended. It rises with the UID, with one exception: a migration may have inserted
+    /// messages out of order, but only with MODSEQs up to `MailboxState::vanished_floor`.
     pub appended: ModSeq,
-    /// The MODSEQ of the message's last change. If it differs from `appended`, the message is in the index of changed messages.
+    /// The MODSEQ of the message's last change. If it differs from `appended`, the message is in the index of messages whose
+    /// flags have changed.
     pub modseq: ModSeq,
     /// The message's number in the search index.
     pub document: DocumentId,
@@ -154,16 +157,17 @@ pub enum Parsed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeMark;
 
-/// The messages that were expunged at one MODSEQ, for VANISHED responses (RFC 7162). A record with empty `runs` instead lists
-/// messages whose flags changed while they had `\Deleted`. JMAP hides messages with `\Deleted`, and must know during which
-/// MODSEQs each was hidden.
+/// The messages that were expunged at one MODSEQ, for VANISHED responses (RFC 7162). The record has a second use: with empty
+/// `runs`, it lists messages whose flags were changed while they had `\Deleted`. JMAP treats such messages as absent, so to
+/// report changes it must know from which MODSEQ to which each had that flag.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Vanished {
     /// When the messages were expunged or changed.
     pub at: Timestamp,
     /// The expunged UIDs as ascending ranges, each with its first and last UID.
     pub runs: Vec<(Uid, Uid)>,
-    /// Details of each message, sorted by UID. Empty in records of earlier versions.
+    /// The id, thread and MODSEQs of each expunged or changed message, sorted by UID. Empty in records that earlier versions of
+    /// the server wrote.
     #[serde(
         skip_serializing_if = "Vec::is_empty",
         deserialize_with = "deserialize_trailing_field"
@@ -182,8 +186,8 @@ pub struct VanishedMessage {
     pub thread: ThreadId,
     /// The MODSEQ at which the message was appended.
     pub appended: ModSeq,
-    /// If the message had the flag `\Deleted`, the MODSEQ of its last change before the change that this record describes;
-    /// otherwise `None`.
+    /// The MODSEQ of the message's last change before it was expunged or its flags were changed again, if it had the flag
+    /// `\Deleted` then. `None` if it did not have that flag.
     pub deleted: Option<ModSeq>,
 }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub struct MailboxKey {
     /// The account's tenant.
     pub tenant: TenantId,
-    /// The mailbox's owner, whose id decides the partition.
+    /// The account that owns the mailbox. Its id decides in which storage partition the mailbox's records are.
     pub account: AccountId,
     /// The id of the mailbox or collection.
     pub mailbox: MailboxId,

@@ -17,7 +17,7 @@ pub struct MaintenanceJob {
     pub who: String,
     /// The command line that started the job.
     pub line: String,
-    /// The reason that was given.
+    /// The reason that the administrator gave for the job.
     pub reason: Option<String>,
     /// The kind of job.
     pub task: MaintenanceTask,

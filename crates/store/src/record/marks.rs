@@ -44,7 +44,7 @@ pub enum Relation {
 impl Relation {
     const ALL: [Self; 3] = [Self::Copy, Self::Script, Self::Report];
 
-    /// Returns the stored code of the relation, which exported traces also use.
+    /// Returns the word that is stored for this way of deriving one message from another. Exported OTLP traces use the same word.
     #[must_use]
     pub const fn code(self) -> &'static str {
         match self {
@@ -60,8 +60,8 @@ impl Relation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Mark<'m> {
-    /// The server has derived the message from the message with this id. This annotation must be the first entry of
-    /// [`Arrival::verdicts`].
+    /// The server has derived the message (as a copy, a script's mail or a report) from the message with this id. This annotation
+    /// must be the first entry of [`Arrival::verdicts`].
     MadeFrom(Relation, MessageId),
     /// The server has written or redirected the message on behalf of this address, and routes it like that address's mail. This
     /// annotation must be the last entry of [`Arrival::verdicts`].
@@ -71,15 +71,15 @@ pub enum Mark<'m> {
     FetchedFrom(&'m str),
     /// The message had this id in the queue of another server.
     Imported(&'m str),
-    /// The message is a notice whose link lets a moderator decide on a post.
+    /// The message is a notice to a mailing list's moderator, with a link to approve or reject a held post.
     ModeratorLink,
     /// Some recipients are held, because the sender has written to too many new recipients.
     TooManyNewRecipients,
-    /// The forwarding or a script of this account has redirected the message.
+    /// This account has redirected the message, by its forwarding rule or a Sieve script.
     RedirectedBy(AccountId),
     /// The account that has redirected the message has also stored a copy of the message.
     CopyStored,
-    /// The message could not be forwarded, and returns to the account that had redirected it.
+    /// The message could not be forwarded, and is being returned to the account that had redirected it.
     NotForwarded,
 }
 
@@ -141,7 +141,8 @@ impl Arrival {
         verdicts.find_map(|verdict| verdict.strip_prefix(REDIRECTED_BY_PREFIX)?.parse().ok())
     }
 
-    /// Returns the address from [`Mark::FetchedFrom`], if the message was fetched from a connected account.
+    /// Returns the address from [`Mark::FetchedFrom`], if the message was fetched from the user's mailbox with that address at
+    /// another provider.
     #[must_use]
     pub fn fetched_from(&self) -> Option<&str> {
         self.verdicts_if_created_by_server()
@@ -149,7 +150,7 @@ impl Arrival {
             .strip_prefix(FETCHED_FROM_PREFIX)
     }
 
-    /// Returns the DMARC result of a message from a client. `None` if the message's sender was not checked.
+    /// Returns the DMARC result of a message that came from an SMTP client. `None` if SPF, DKIM and DMARC were not checked.
     #[must_use]
     pub fn dmarc(&self) -> Option<DmarcMark> {
         let results = self.verdicts.first().filter(|_| self.peer.is_some())?;
@@ -272,8 +273,8 @@ impl<'m> ScanMark<'m> {
     #[must_use]
     pub fn read(stored: &'m str) -> Option<Self> {
         let (scanner, rest) = stored.split_once('=')?;
-        // Entries for people, such as `junk: …`, can quote text from the sender after their colon. That text must not be mistaken
-        // for a scanner's verdict.
+        // Some stored entries are notes for people, such as `junk: …`, and after their colon they can quote text that the sender
+        // wrote. That text must not be mistaken for a scanner's verdict.
         if scanner.contains(": ") {
             return None;
         }
@@ -309,7 +310,8 @@ impl fmt::Display for ScanMark<'_> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum HoldMark {
-    /// The message's author is not authenticated, and forwarding would make the message pass DMARC for a local domain.
+    /// The message is held because its From address is not authenticated, and forwarding it would make it pass DMARC for a local
+    /// domain.
     UnprovenAuthor,
     /// A mailing list post waits for a moderator's decision. In the stored reason, an explanation for people may follow the fixed
     /// string.
@@ -317,7 +319,8 @@ pub enum HoldMark {
 }
 
 impl HoldMark {
-    /// Returns the cause of a hold whose fixed string is in the text of `reason`, if there is one.
+    /// Recognises the cause of a hold or quarantine by its fixed string in the text of `reason`. Returns `None` for any other
+    /// reason.
     #[must_use]
     pub fn read(reason: &Reason) -> Option<Self> {
         if reason.text == UNPROVEN_AUTHOR_REASON {
@@ -343,15 +346,16 @@ impl fmt::Display for HoldMark {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplyMark<'m> {
-    /// The server that has replied. After a delivery attempt of the queue, the first word is the server's host name.
+    /// A description of the server that has replied, such as `mx.example.net [192.0.2.1] (TLS 1.3)`. For a delivery attempt of
+    /// the queue, it begins with the server's host name.
     pub server: &'m str,
     /// The SMTP reply, beginning with its code.
     pub reply: &'m str,
 }
 
 impl<'m> ReplyMark<'m> {
-    /// The text that identifies the replying server as the user's other mail provider (that of a connected account). In the
-    /// stored reply, it comes first in the parentheses after the server's address.
+    /// The text in a stored SMTP reply that says that the replying server belongs to the user's other mail provider, through
+    /// which the mail was sent. The text comes first in the parentheses after the server's IP address.
     pub const PROVIDER: &'static str = "the provider of a connected account; ";
 
     /// Combines the description of another server and its SMTP reply, to be stored as text in a message's delivery history.

@@ -18,15 +18,15 @@ records! {
 pub struct Mask {
     /// The masked address, in lower case.
     pub address: EmailAddress,
-    /// The settings that the mask's owner can change.
+    /// The settings that the owner of the masked address can change.
     pub settings: MaskSettings,
-    /// When the mask was made.
+    /// When the masked address was created.
     pub created: Timestamp,
-    /// The name of the user or token that made the mask.
+    /// The name of the user or token that created the masked address.
     pub created_by: String,
-    /// How many messages have arrived for this mask.
+    /// How many messages have arrived for this masked address.
     pub messages: u64,
-    /// The latest senders that have written to this mask, the newest first.
+    /// The latest senders that have written to this masked address, the newest first.
     pub senders: Vec<MaskSender>,
 }
 
@@ -35,7 +35,7 @@ pub struct Mask {
 pub struct MaskSettings {
     /// Whether mail for the masked address is accepted.
     pub state: MaskState,
-    /// The site that was given the address: a domain or URL, as the client wrote it.
+    /// The website to which the user gave the masked address: a domain or URL, as the client wrote it.
     pub site: String,
     /// The owner's note about the masked address.
     pub description: String,
@@ -54,7 +54,7 @@ pub enum MaskState {
     Pending,
     /// Mail for the masked address is refused.
     Disabled,
-    /// Mail is refused, and JMAP clients hide the mask.
+    /// Mail for the masked address is refused, and JMAP clients hide the address.
     Deleted,
 }
 
@@ -71,7 +71,7 @@ impl MaskState {
 pub struct MaskSender {
     /// The address in From, which may be forged.
     pub address: EmailAddress,
-    /// How many messages this sender has sent to the mask.
+    /// How many messages this sender has sent to the masked address.
     pub messages: u64,
     /// When this sender's last message arrived.
     pub last: Timestamp,
@@ -85,16 +85,16 @@ pub struct MaskOwner(pub AccountId);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MasksMade(pub u32);
 
-/// A message that came to a masked address. With this record, a reply is sent from the mask even if the mail client knows
-/// nothing of masks.
+/// A message that came to a masked address. With this record, the server sends a reply from the masked address instead of the
+/// real one, even if the mail client does not support masked addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MaskedMessage {
     /// The message's id in the queue, so that a repeated delivery is counted only once.
     pub message: MessageId,
     /// The masked address that the message came to.
     pub mask: EmailAddress,
-    /// Hashes of the addresses to which a reply or a read receipt may go.
+    /// Hashes of the addresses to which a reply or a read receipt for this message may go.
     pub parties: Vec<[u8; 8]>,
-    /// When the background cleanup (sweeper) removes this record.
+    /// When the background cleanup removes this record.
     pub expires: Timestamp,
 }

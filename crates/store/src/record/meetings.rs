@@ -19,14 +19,17 @@ pub const MEETINGS_FORMAT_LEVEL: u32 = 12;
 /// How long the record of a meeting outlives the meeting.
 pub const MEETING_RETENTION: Duration = Duration::from_hours(180 * 24);
 
-/// One account's record of the event or task with one UID.
+/// What the server remembers for one account about a meeting (the event or task with one iCalendar UID), apart from the copy in
+/// the calendar.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MeetingRecord {
-    /// The meeting's iCalendar UID, by which the background cleanup (sweeper) finds out whether a calendar still has the meeting.
+    /// The meeting's iCalendar UID, by which the background cleanup finds out whether a calendar still has the meeting.
     pub uid: String,
-    /// The revision of the newest scheduling messages that the account has sent as the organizer.
+    /// The SEQUENCE and DTSTAMP of the newest scheduling messages (invitations and updates) that the account has sent as the
+    /// organizer.
     pub sent: Option<MeetingRevision>,
-    /// The ORGANIZER and the revision of the newest scheduling messages that the account has received.
+    /// The ORGANIZER, and the SEQUENCE and DTSTAMP, of the newest scheduling messages (invitations and updates) that the account
+    /// has received.
     pub received: Option<(String, MeetingRevision)>,
     /// Whether the received scheduling messages have cancelled the whole meeting.
     pub is_cancelled: bool,
@@ -40,19 +43,19 @@ pub struct MeetingRecord {
     pub organizers: Vec<String>,
     /// The local accounts that the addresses in the meeting belong to.
     pub people: Vec<MeetingPerson>,
-    /// Whether the meeting is known to be in no calendar.
+    /// Whether the meeting is known to have been deleted from all calendars of the account.
     pub is_deleted: bool,
-    /// When the background cleanup (sweeper) next checks whether a calendar still has the meeting. The sweeper removes this
-    /// record only if the meeting was already known to be deleted.
+    /// When the background cleanup next checks whether a calendar still has the meeting. That check removes this record only if
+    /// the meeting was already known to be deleted.
     pub check_at: Timestamp,
 }
 
 /// The revision of a meeting that an organizer's scheduling messages have reached, as SEQUENCE and DTSTAMP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MeetingRevision {
-    /// SEQUENCE of the series, or of the only event.
+    /// The iCalendar SEQUENCE of the recurring event as a whole, or of the event if it does not recur.
     pub series: u32,
-    /// The highest SEQUENCE of any instance.
+    /// The highest iCalendar SEQUENCE of any occurrence of the meeting.
     pub highest: u32,
     /// The latest DTSTAMP, in Unix seconds.
     pub stamp: i64,
@@ -61,7 +64,8 @@ pub struct MeetingRevision {
 /// An account that takes part in a meeting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MeetingPerson {
-    /// A hash of the participant's address. A thousand of the longest addresses would not fit into a record.
+    /// A hash of the participant's email address. The address itself is not stored, because a thousand addresses of the maximum
+    /// length would not fit into a record.
     pub address: [u8; 16],
     /// The account that had the address when it became part of the meeting.
     pub account: AccountId,

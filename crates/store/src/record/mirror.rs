@@ -22,7 +22,8 @@ records! {
 pub struct Mirror {
     /// The name of the server from which the mail is copied.
     pub source: String,
-    /// Set when the users have moved to this server. From then on, mirroring only adds mail.
+    /// Set when the migration's cutover is done, and the users work on this server. From then on, further runs of the migration
+    /// only add mail.
     pub is_finished: bool,
     /// The mirrored folders, by their name on this server.
     pub folders: BTreeMap<MailboxName, MirroredFolder>,
@@ -41,7 +42,8 @@ pub struct MirroredFolder {
     pub modseq: u64,
     /// How many of the folder's messages the local copy has.
     pub messages: u32,
-    /// The HIGHESTMODSEQ of the local copy at the time when the copy was complete; `None` if it was incomplete.
+    /// The HIGHESTMODSEQ of the local copy at the end of the last run that copied the whole folder; `None` if the copy was
+    /// incomplete.
     pub complete_at: Option<ModSeq>,
 }
 

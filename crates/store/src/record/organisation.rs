@@ -1,5 +1,5 @@
-//! The rules of an organisation: a required second factor, a signature that is filled from each person's profile, and what users
-//! may not set up for themselves.
+//! The rules that a tenant sets for its users: required two-factor authentication, an email signature that is filled in from each
+//! user's profile, and the features that users may not set up for themselves.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -52,14 +52,14 @@ impl FactorRule {
     }
 }
 
-/// The signature of all people of a tenant.
+/// The template for the email signature of all users of a tenant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignatureTemplate {
     /// The template as the administrator wrote it, with placeholders such as `{name}`. Empty if the template was removed.
     pub source: String,
     /// Whether the source is HTML, not plain text.
     pub is_html: bool,
-    /// Whether a person's own signature takes the place of the template.
+    /// Whether a user who has a signature of their own gets that instead of the tenant's template.
     pub allows_own: bool,
 }
 
@@ -101,7 +101,7 @@ impl ProfileField {
         Self::Pronouns,
     ];
 
-    /// The name of the field in options and placeholders.
+    /// Returns the profile field's name in command-line options and in the placeholders of signature templates.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -129,11 +129,11 @@ pub struct SelfServiceRule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum SelfService {
-    /// Making masked addresses, and sending from them.
+    /// Creating masked (disposable) addresses, and sending from them.
     Masks,
     /// Connecting accounts at other providers, and fetching their mail.
     ConnectedAccounts,
-    /// Sending through the outgoing server of a connected account.
+    /// Sending mail through the SMTP server of the user's account at another provider.
     ProviderSending,
     /// Using AI assistants through MCP. Stored only when all nodes have [format level 14](super::assistant::ASSISTANT_FORMAT_LEVEL).
     Assistants,
@@ -148,7 +148,7 @@ impl SelfService {
         Self::Assistants,
     ];
 
-    /// The name of the feature in requests and answers.
+    /// Returns the feature's name in API requests and responses.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -159,7 +159,7 @@ impl SelfService {
         }
     }
 
-    /// The name of the feature in a sentence.
+    /// Returns the words by which messages for people refer to the feature.
     #[must_use]
     pub const fn description(self) -> &'static str {
         match self {

@@ -1,5 +1,5 @@
-//! The state of outbound delivery that survives a restart. Each of these records has one writer, which uses
-//! [`Save`](crate::command::Save).
+//! The state of outbound delivery that survives a restart. Each of these records is written by only one part of the server, with
+//! the generic command [`Save`](crate::command::Save).
 
 use std::{net::IpAddr, time::Duration};
 
@@ -20,7 +20,8 @@ pub struct Suppression {
 }
 
 impl Suppression {
-    /// How long a suppression's record is kept after it has expired, to recognise a repeated cause.
+    /// How long the record of a suppressed address is kept after the suppression has expired, so that another bounce or complaint
+    /// is recognised as a repetition.
     const RETENTION_AFTER_EXPIRY: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
     /// How far the clock of the node that has created a suppression may be ahead of this node's clock.
@@ -42,12 +43,13 @@ impl Suppression {
     }
 }
 
-/// The warm-up state of a local IP address from which mail is sent to other servers.
+/// The warm-up state of a local IP address from which mail is sent to other servers. A new address may send only a limited number
+/// of messages a day.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceAddress {
     /// When the address was first used for sending.
     pub since: Timestamp,
-    /// The last day on which the address was used, counted from 0.
+    /// The last day on which mail was sent from the IP address, counted from 0 for the day of its first use.
     pub day: u32,
     /// The number of messages sent from the address on `day`.
     pub sent: u32,
@@ -57,15 +59,15 @@ pub struct SourceAddress {
 /// and how long to back off.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SiteLimit {
-    /// How many connections to the site may be open at the same time.
+    /// How many connections to this destination mail provider may be open at the same time.
     pub connections: u32,
-    /// How often in a row the site has throttled this server, or has not answered.
+    /// How often in a row the destination mail provider has throttled this server, or has not answered.
     pub failures: u32,
-    /// When the site last throttled this server or failed to answer.
+    /// When the destination mail provider last throttled this server or failed to answer.
     pub since: Timestamp,
-    /// No connection to the site is made before this time.
+    /// No connection to the destination mail provider is made before this time.
     pub until: Timestamp,
-    /// The site's reply, or a description of the failure.
+    /// The SMTP reply with which the destination mail provider throttled this server, or a description of the failure.
     pub why: Reason,
 }
 
@@ -80,7 +82,8 @@ pub struct StsPolicyText {
     pub text: String,
 }
 
-/// The newest OAuth 2.0 refresh token, which is stored because each token may be valid only once. RFC 6749 §6
+/// The newest OAuth 2.0 refresh token, which must be stored because the provider may issue a new token at each use, and revoke
+/// the previous one. RFC 6749 §6
 #[derive(Clone, Serialize, Deserialize)]
 pub struct RefreshToken(pub String);
 
@@ -89,7 +92,7 @@ pub struct RefreshToken(pub String);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TlsCounts(pub Vec<PolicyCounts>);
 
-/// The counts of successful and failed TLS connections under one policy.
+/// The counts of successful and failed TLS connections under one MTA-STS or DANE policy, for a TLS report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PolicyCounts {
     /// The policy type: `sts`, `tlsa` or `no-policy-found`.

@@ -7,9 +7,10 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The most submissions of an account that may wait for their send time.
+/// The most JMAP email submissions of an account that may wait for their scheduled send time.
 pub const MAX_HELD: usize = 500;
-/// How many finished submissions are kept for an account, and how many ids of expired submissions.
+/// How many finished JMAP email submissions are kept for an account. The same limit applies to the remembered ids of submissions
+/// that have expired.
 pub const MAX_SUBMISSIONS: usize = 100;
 /// The most snoozed messages that an account may have.
 pub const MAX_SNOOZES: usize = 1000;
@@ -17,14 +18,15 @@ pub const MAX_SNOOZES: usize = 1000;
 /// The outbox of an account: its JMAP email submissions and its snoozed messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outbox {
-    /// A counter that grows with each change of a submission.
+    /// The outbox's revision: a counter that grows with each change of a JMAP email submission.
     pub revision: u64,
     /// The account's submissions, the oldest first.
     pub submissions: Vec<SubmittedMail>,
-    /// The submissions that have expired most recently, each with the revision at which it expired.
+    /// The ids of the JMAP email submissions that have expired most recently, each with the value of the change counter
+    /// `revision` at which it expired.
     pub expired: Vec<(MessageId, u64)>,
-    /// The outbox revision from which changes can still be reported to clients: the list `expired` has all submissions that
-    /// expired after this revision, but may lack earlier ones.
+    /// The lowest value of the change counter `revision` from which changes can still be reported to JMAP clients. The list
+    /// `expired` has all submissions that expired after that value, but may lack earlier ones.
     pub oldest_revision: u64,
     /// The snoozed messages, which will return to the INBOX.
     pub snoozes: Vec<Snooze>,
@@ -45,17 +47,17 @@ pub struct SubmittedMail {
     pub send_at: Timestamp,
     /// Whether the submission can still be canceled.
     pub status: UndoStatus,
-    /// Whether the submission has moved the email out of the drafts.
+    /// Whether submitting the email has moved it out of the Drafts mailbox.
     pub has_moved_draft: bool,
-    /// The mailbox and UID of the user's copy of an email that is scheduled for later sending. If the email is gone from there,
-    /// the submission is canceled.
+    /// The mailbox and UID of the user's copy of an email that is scheduled for later sending. If the user moves or deletes that
+    /// copy, the sending is canceled.
     pub scheduled: Option<(MailboxId, Uid)>,
-    /// The number of entries in the message's delivery history when the submission was last updated; `None` if the message had
-    /// left the spool by then.
+    /// The number of entries in the message's delivery history when this JMAP submission was last updated, by which later
+    /// progress is noticed; `None` if the message had left the queue by then.
     pub steps: Option<u32>,
-    /// The outbox revision at which the submission was created.
+    /// The value of the outbox's change counter `revision` at which the submission was created.
     pub created: u64,
-    /// The outbox revision at which the submission was last changed.
+    /// The value of the outbox's change counter `revision` at which the submission was last changed.
     pub modified: u64,
 }
 
@@ -63,7 +65,7 @@ pub struct SubmittedMail {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum UndoStatus {
-    /// The submission can be canceled: the queue does not deliver the message before it is released.
+    /// The submission can still be canceled, because the message waits for its send time and the queue does not deliver it yet.
     Pending,
     /// The submission cannot be canceled: the queue may have delivered the message.
     Final,
@@ -76,11 +78,12 @@ pub enum UndoStatus {
 pub struct SubmittedEnvelope {
     /// The Envelope object of RFC 8621 §7, as JSON.
     pub json: String,
-    /// For each recipient in the spool, the address by which the envelope names that recipient.
+    /// For each recipient of the queued message, the address that the client wrote for that recipient in the JMAP envelope.
     pub named: Vec<String>,
 }
 
-/// A snoozed message. The snooze has ended if the message is no longer at `place`.
+/// A snoozed message, which is put aside until it returns to the INBOX. If the message is no longer at the mailbox and UID in
+/// `place`, the snooze has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snooze {
     /// The id of the snoozed email.

@@ -34,8 +34,8 @@ pub enum Outcome {
     Copied(Copied),
     /// The highest UID that the mailbox has reported as `\Recent` was raised.
     MarkedRecent {
-        /// The highest UID that had been reported as `\Recent` before this command. Messages with higher UIDs are `\Recent` for
-        /// the caller's session alone.
+        /// The highest UID that had been reported as `\Recent` before this command. Messages with higher UIDs are `\Recent` only
+        /// for the IMAP session that sent this command.
         previous: Uid,
     },
     /// An item of a collection, such as a calendar event or a contact, was stored or moved.
@@ -53,7 +53,7 @@ pub struct WrittenItem {
     pub schedule_tag: Option<Etag>,
     /// The MODSEQ of the change.
     pub modseq: ModSeq,
-    /// Whether the item is new under its name, rather than replacing an earlier version.
+    /// Whether the item (such as an event or a file) was created, rather than replacing an earlier version with the same name.
     pub is_new: bool,
 }
 
@@ -79,7 +79,7 @@ pub struct Appended {
     pub modseq: ModSeq,
 }
 
-/// The result of changing flags: the messages that were changed, and those that a condition excluded.
+/// The result of changing flags: the messages that were changed, and those that were skipped because of IMAP's UNCHANGEDSINCE.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FlagsChanged {
     /// The mailbox's highest MODSEQ after the command.

@@ -44,11 +44,12 @@ pub struct Profile {
     pub group: Option<Group>,
     /// Set if the account is synchronised from an LDAP directory or through SCIM.
     pub origin: Option<Origin>,
-    /// The account's earlier addresses, which work as login names for as long as they are its aliases.
+    /// The addresses that the account had before it was renamed. Each works as a login name for as long as it is an alias of the
+    /// account.
     pub former_logins: Vec<EmailAddress>,
     /// A pending invitation, which lets its holder choose the account's password once.
     pub invitation: Option<Invitation>,
-    /// The forwarding and replies that the account may send although it is suspended.
+    /// For a suspended account, the forwarding and automatic replies that an administrator has allowed to continue.
     pub absence: Option<Absence>,
     /// The percentage of the account's quota at which its owner was last warned; 0 if there is no warning.
     pub quota_warning: u8,
@@ -99,7 +100,7 @@ pub struct Origin {
     /// The `userName` of SCIM, which need not be an address.
     pub user_name: Option<String>,
     /// The account's aliases, and a group's external members, that came from the LDAP directory or from SCIM. Synchronisation
-    /// removes only these, never those that were added here.
+    /// removes only these, never those that an administrator has added on this server.
     pub aliases: BTreeSet<EmailAddress>,
     /// Whether synchronisation has suspended the account. Synchronisation does not resume an account that an administrator has
     /// suspended.
@@ -132,7 +133,7 @@ pub struct DeletedAccount {
     pub account: Account,
     /// When the account was deleted.
     pub at: Timestamp,
-    /// The mailing lists that the account has left by its deletion.
+    /// The mailing lists from which the account was removed when it was deleted, so that undeleting can add it again.
     pub lists: Vec<FormerMembership>,
 }
 

@@ -21,7 +21,8 @@ pub struct AliasDomain {
     pub of: DomainName,
 }
 
-/// The allowlist and denylist of senders. A key is the lookup key of an address, or a domain, which includes its subdomains.
+/// The allowlist and denylist of senders. Each key of the map is either a normalised email address, or a domain, which also
+/// covers its subdomains.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SenderRules(pub BTreeMap<String, SenderVerdict>);
 
@@ -48,8 +49,8 @@ pub struct GlobalScript {
 pub enum ScriptStage {
     /// The script runs before the rules and the script of each account.
     Before,
-    /// After the rules and the script of each account.
+    /// The script runs after the rules and the script of each account.
     After,
-    /// Only when another script includes the script.
+    /// The script runs only when another script includes it.
     Included,
 }

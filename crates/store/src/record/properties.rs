@@ -1,9 +1,10 @@
 //! Subscriptions, access control lists, IMAP metadata, and the highest UID that was reported as `\Recent`.
 //!
-//! Each record is deleted with its mailbox or account. An entry that names another mailbox or account may outlive it: reads
-//! leave such entries out, and later commands remove them. This is safe because ids are never reused.
+//! Each record is deleted with the mailbox or account that it belongs to. But an entry in another record, such as a grantee in an
+//! access control list, may still name a deleted mailbox or account. Reads leave such stale entries out, and later commands
+//! remove them. This is safe because ids are never reused.
 //!
-//! Removing these entries together with an account could take more writes than one command may make.
+//! The stale entries are not removed when an account is deleted, because that could take more writes than one command may make.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,9 +20,11 @@ pub const MAX_SUBSCRIPTIONS: usize = 2000;
 pub const MAX_GRANTEES: usize = 100;
 /// How many mailboxes may be shared with an account.
 pub const MAX_SHARED: usize = 2000;
-/// How many shared metadata entries, and how many private entries of each user, a mailbox or an account may have.
+/// How many IMAP METADATA entries a mailbox or an account may have. The limit applies separately to the shared entries and to
+/// each user's private entries.
 pub const MAX_METADATA_ENTRIES: usize = 64;
-/// Maximum total size in bytes of the names and values of the shared metadata entries, and of each user's private entries.
+/// Maximum total size in bytes of the names and values of IMAP METADATA entries. The limit applies separately to the shared
+/// entries and to each user's private entries.
 pub const MAX_METADATA_OCTETS: usize = 64 << 10;
 
 /// The mailbox names that an account is subscribed to. The mailboxes need not exist. RFC 9051 §6.3.7
@@ -29,7 +32,7 @@ pub const MAX_METADATA_OCTETS: usize = 64 << 10;
 pub struct Subscriptions(pub BTreeSet<MailboxName>);
 
 impl Default for Subscriptions {
-    /// An account without this record is subscribed to the mailboxes of a new account.
+    /// An account without stored subscriptions is subscribed to the default mailboxes that every new account gets.
     fn default() -> Self {
         let names = DEFAULT_MAILBOXES
             .iter()
@@ -42,7 +45,8 @@ impl Default for Subscriptions {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acl(pub BTreeMap<AccountId, Rights>);
 
-/// The index of the mailboxes whose [`Acl`] names an account, with their owners.
+/// The index of the mailboxes that other accounts have shared with one account, by naming it in their [`Acl`]. Each entry has the
+/// mailbox's owner and id.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SharedMailboxes(pub BTreeSet<(AccountId, MailboxId)>);
 

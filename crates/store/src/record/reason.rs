@@ -32,8 +32,8 @@ macro_rules! kinds {
     };
 }
 
-// The number of a kind is stored as the first character of a reason. Numbers must stay below those of printable characters (32),
-// and are never reused.
+// Each kind of reason has a number, which is stored as the first character of the reason's string. So the numbers must stay below
+// 32, where printable characters begin, and are never reused.
 kinds! {
     /// A reason that fits no other kind.
     #[default]
@@ -54,7 +54,8 @@ kinds! {
     Throttled = 7, "throttled";
     /// The account or the tenant has reached its sending limit.
     RateLimit = 8, "rate-limit";
-    /// A new source IP address is in its warm-up period, and has sent its allowance.
+    /// The local IP address from which the mail would be sent is new, and has reached the number of messages that its warm-up
+    /// allows for now.
     WarmUp = 9, "warm-up";
     /// Delivery attempts for the message have crashed.
     Crashed = 10, "crashed";
@@ -74,11 +75,11 @@ kinds! {
     Unsupported = 17, "unsupported";
     /// The mail would come back to this server.
     Loop = 18, "loop";
-    /// A route of the configuration refuses the mail.
+    /// A mail route in the configuration says to refuse mail for this recipient.
     Rejected = 19, "rejected";
     /// A webhook has not accepted an event.
     Webhook = 20, "webhook";
-    /// The message has failed a check before it was accepted.
+    /// The message is held in quarantine, because it has failed a check when it was received.
     Quarantined = 21, "quarantined";
 }
 

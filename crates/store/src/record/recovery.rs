@@ -10,9 +10,10 @@ records! {
     DailyCount: "count of recovery links",
 }
 
-/// The protocol name recorded in the history of a message that carries a recovery link. Archives and webhooks never get the text
-/// of such a message, because their readers may have fewer rights than the account. The message's Message-ID begins with this
-/// name, so that no connected account fetches the message back.
+/// The protocol name in the delivery history that identifies a message with a link for password recovery. Archives and webhooks
+/// never get the text of such a message, because their readers may have fewer rights than the account, and could use the link.
+/// The message's Message-ID also begins with this name, so that the server does not fetch the message back from the user's
+/// mailbox at another provider.
 pub const LINK_PROTOCOL: &str = "recovery-link";
 
 /// The recovery address and links with which the owner of an account resets a forgotten password.
@@ -24,23 +25,23 @@ pub struct Recovery {
     pub pending: Option<PendingAddress>,
     /// The valid reset links. Several work at a time, so that a stranger's request does not invalidate the owner's link.
     pub reset_links: Vec<MailedLink>,
-    /// Today's count of mailed confirmation links. The count outlasts the addresses, so that removing an address does not lift
-    /// the limit.
+    /// Today's count of the links that were mailed to confirm a recovery address. The count stays when the address is removed, so
+    /// that removing and adding an address does not lift the daily limit.
     pub confirmations: DailyCount,
     /// Today's count of mailed reset links.
     pub resets: DailyCount,
 }
 
-/// A recovery address, which is on another server.
+/// An email address on another server, to which links for resetting an account's password are mailed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryAddress {
     /// The address as it was entered.
     pub address: EmailAddress,
-    /// The administrative role that the account had when the recovery address was set. If the account gets a wider role later,
-    /// whoever set the address may not be entitled to that role.
+    /// The administrative role that the account had when the recovery address was set. It is stored because the account may get a
+    /// wider role later, which whoever set the address must not gain by resetting the password.
     pub role: Option<Grant>,
-    /// The account whose session or token has set the recovery address. If that account is an administrator's and is secured
-    /// after a break-in, `account secure` finds the address by this field.
+    /// The account whose session or token has set the recovery address. After a break-in into an administrator's account, the
+    /// command `account secure` uses this field to find the recovery addresses that were set from that account.
     pub set_by: Option<AccountId>,
 }
 

@@ -19,7 +19,8 @@ use super::{
 /// module.
 pub const RESTRICTIONS_FORMAT_LEVEL: u32 = 14;
 
-/// The only scope in the record of a restricted token. No API route accepts this scope.
+/// The only scope that is stored in the main record of a token with restricted rights; its real rights are in a separate record.
+/// No API route accepts this scope, so the main record alone grants nothing.
 pub const RESTRICTED_SCOPE: &str = "restricted";
 
 records! {
@@ -27,7 +28,8 @@ records! {
     AppPasswordUses: "last uses of app passwords",
 }
 
-/// The restricted credentials of one account. Removed credentials stay listed until the next credential is added.
+/// The app passwords and tokens of one account that have restricted rights. The entry of a deleted password or token stays until
+/// the next entry is added.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestrictedCredentials(pub Vec<RestrictedCredential>);
 
@@ -42,7 +44,8 @@ pub struct RestrictedCredential {
     pub restriction: Restriction,
 }
 
-/// All that a restricted credential may do, provided that its account may do that too. The default allows nothing.
+/// All that a restricted app password or token may do. It never gets more rights than its account has. The default allows
+/// nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restriction {
     /// Whether the credential may read every folder, including folders that are created later or shared with the account.

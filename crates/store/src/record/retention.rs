@@ -1,8 +1,8 @@
 //! How long a tenant keeps mail: its policy, its legal holds, its archive, and the erasures of its accounts.
 //!
 //! The commands that delete accounts, tenants and archived mail check the legal holds themselves, so that no caller can forget
-//! the check. `Expunge` does not, because users may delete their mail; the sweeper checks the holds before it proposes
-//! deletions.
+//! the check. `Expunge` does not, because users may delete their mail; the background cleanup checks the holds before it expunges
+//! expired mail.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -31,7 +31,7 @@ records! {
 pub struct RetentionPolicy {
     /// How long messages stay in folders, by folder name. Zero means forever.
     pub folders: BTreeMap<String, Duration>,
-    /// Whether new mail enters the internal archive.
+    /// Whether a copy of each new message is kept in the tenant's compliance archive on this server.
     pub is_archiving: bool,
     /// How long mail stays in the internal archive. This limit still applies after archiving was turned off.
     pub archive: Option<Duration>,
@@ -40,7 +40,8 @@ pub struct RetentionPolicy {
 }
 
 impl RetentionPolicy {
-    /// Returns the retention for the name of a mailbox, or else for its special use, or else for the nearest parent folder.
+    /// Returns how long messages stay in a mailbox. The policy is searched for the mailbox's name, then for its special use (such
+    /// as Trash), and then for its nearest parent folder.
     #[must_use]
     pub fn of_mailbox(&self, mailbox: &Mailbox) -> Option<Duration> {
         let name = mailbox.name.as_str();
@@ -58,14 +59,15 @@ impl RetentionPolicy {
     }
 }
 
-/// The legal holds of a tenant. They are one record, because commands cannot read ranges of keys.
+/// The legal holds of a tenant. They are all in one record, because the store's commands, which must check them, can only read
+/// single keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LegalHolds(pub Vec<LegalHold>);
 
 /// A legal hold, which stops the expiry and erasure of mail.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LegalHold {
-    /// The name of the case, which several holds may have.
+    /// The name of the legal case for which mail is held. Several holds may have the same name.
     pub name: String,
     /// The held account, with its address when the hold was added; `None` for a hold on the whole tenant.
     pub account: Option<(AccountId, EmailAddress)>,
@@ -121,6 +123,6 @@ pub struct AccountErasure {
     pub usage: Usage,
     /// How many mailboxes the account had.
     pub mailboxes: u32,
-    /// Some of the aliases that point to the account's address.
+    /// The aliases that pointed to the account's address, for the report. The list may be incomplete.
     pub aliases: Vec<EmailAddress>,
 }

@@ -72,7 +72,8 @@ pub struct MailRules {
     pub vacation: Option<VacationReply>,
     /// The rules and the automatic reply, translated into a Sieve script.
     pub source: String,
-    /// An automatic reply that is kept while it is turned off. RFC 8621 §8
+    /// The text and dates of the automatic reply while it is turned off, kept because JMAP's `VacationResponse` has them even then.
+    /// RFC 8621 §8
     #[serde(
         skip_serializing_if = "Option::is_none",
         deserialize_with = "deserialize_trailing_field"
@@ -81,19 +82,20 @@ pub struct MailRules {
 }
 
 impl MailRules {
-    /// The name of the [annotation](Self::annotation), a comment at the top of the generated Sieve script, that holds the mail
-    /// rules whose condition is a search query.
+    /// The name of the [annotation](Self::annotation) that stores the mail rules whose condition is a search query. An annotation
+    /// is a comment `# NAME VALUE` at the top of the generated Sieve script.
     pub const SEARCH_RULES: &str = "search-rules";
 
-    /// Returns the name and value of each annotation. An annotation is data that this record has no field for, stored as a
-    /// comment `# NAME VALUE` at the top of the script, so that the record stays readable for every version that shares a store
-    /// or a cluster. Comments further down do not count, because they may be the text of a reply.
+    /// Returns the name and value of each annotation: a comment `# NAME VALUE` at the top of the generated Sieve script.
+    /// Annotations hold data that this record has no field for, because a new field would make the record unreadable for older
+    /// versions of the server. Comments further down do not count, because they may be a part of the text of an automatic reply.
     pub fn annotations(&self) -> impl Iterator<Item = (&str, &str)> {
         let lines = self.source.lines();
         lines.map_while(|line| line.strip_prefix("# ")?.split_once(' '))
     }
 
-    /// The value of one of the [annotations](Self::annotations).
+    /// Returns the value of the comment `# NAME VALUE` with this name at the top of the generated Sieve script; see
+    /// [`annotations`](Self::annotations).
     #[must_use]
     pub fn annotation(&self, name: &str) -> Option<&str> {
         let found = self.annotations().find(|(other, _)| *other == name);
@@ -180,7 +182,8 @@ impl VacationReply {
         ]
     }
 
-    /// Parses `first_day` or `last_day`. A date means `seconds` after its local midnight, and a time means exactly that time.
+    /// Parses the start or end of an automatic reply's period (`first_day` or `last_day`). For a date, the result is `seconds`
+    /// after the local midnight at which that date begins. For a full time, the result is exactly that time.
     fn parse_boundary(&self, day: Option<&str>, seconds: u64) -> Option<Timestamp> {
         let day = day?;
         let (hours, minutes) = self.zone.split_at_checked(3).unwrap_or_default();

@@ -34,7 +34,8 @@ pub enum Settlement {
 }
 
 impl Settlement {
-    /// Returns the next server's reply for a delivery, or else the text of the reason.
+    /// Returns the next server's reply if the message was delivered, or else the text of the reason why it was deferred, bounced
+    /// or held.
     #[must_use]
     pub fn text(&self) -> &str {
         match self {

@@ -25,7 +25,8 @@ pub const MAX_SIGNATURES_OCTETS: usize = 16 << 10;
 pub const MAX_SCREENING_OCTETS: usize = 16 << 10;
 /// Maximum size in bytes of a stored text about a message, such as a HELO name, an SMTP reply or a reason.
 pub const MAX_FACT_OCTETS: usize = 1024;
-/// The most check results and annotations that are stored for a message, in [`Arrival::verdicts`].
+/// The most check results (such as `spf=pass`) and annotations by this server that are stored for a message, in
+/// [`Arrival::verdicts`].
 pub const MAX_VERDICTS: usize = 16;
 /// How many recipients a message may have. RFC 5321 §4.5.3.1.8 asks for at least 100.
 pub const MAX_RECIPIENTS: usize = 1000;
@@ -40,11 +41,12 @@ pub struct SpoolMessage {
     pub reverse_path: ReversePath,
     /// The BODY parameter of the SMTP command MAIL.
     pub body: BodyKind,
-    /// The id of the message's blob, if it differs from the message's id. In stores of format 3 the two ids were different.
+    /// The id of the message's blob, if it differs from the message's id. They differ for messages that were stored in version 3
+    /// of the store format.
     pub other_blob: Option<BlobId>,
     /// Size in bytes of the message's data.
     pub octets: u64,
-    /// When the message arrived. The first step of its history says from where.
+    /// When the message arrived. The first entry of its delivery history says from where it came.
     pub arrived: Timestamp,
     /// The account that submitted the message, if any. In that case the envelope sender is known to be genuine, and gets
     /// delivery reports.
@@ -59,8 +61,8 @@ pub struct SpoolMessage {
     pub options: MailOptions,
     /// DKIM-Signature fields, which are sent to other servers before the data. Empty for most mail that stays on this server.
     pub signatures: Bytes,
-    /// The result of the checks before the message was accepted. An empty result is not encoded, so older records without this
-    /// field stay readable.
+    /// The result of the checks (such as SPF, DMARC and spam scanners) before the message was accepted. An empty result is not
+    /// encoded, so older records without this field stay readable.
     #[serde(
         skip_serializing_if = "Screening::is_empty",
         deserialize_with = "deserialize_trailing_field"
@@ -68,16 +70,18 @@ pub struct SpoolMessage {
     pub screening: Screening,
 }
 
-/// The result of the checks of a message before it was accepted. Reasons have at most [`MAX_FACT_OCTETS`] bytes.
+/// The result of the checks, such as SPF, DMARC and spam scanners, that a message went through before it was accepted. Reasons
+/// have at most [`MAX_FACT_OCTETS`] bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Screening {
     /// Header fields that precede the message's data wherever it is delivered: at most [`MAX_SCREENING_OCTETS`] bytes.
     pub fields: Bytes,
     /// Whether SPF, DKIM and DMARC were evaluated.
     pub is_checked: bool,
-    /// Whether SPF or DKIM has proven the domain of the return path, so that reports may be sent there.
+    /// Whether SPF or DKIM has authenticated the domain of the envelope sender, so that bounces may be sent there without risking
+    /// backscatter.
     pub is_sender_proven: bool,
-    /// Whether DMARC has passed.
+    /// Whether DMARC has passed, which authenticates the domain in From.
     pub is_author_proven: bool,
     /// The reason for filing the message into Junk; `None` if it is not junk.
     pub junk: Option<String>,
@@ -130,7 +134,7 @@ pub struct Arrival {
 }
 
 impl Arrival {
-    /// Creates an arrival of which only the time is known.
+    /// Creates the facts about a message's arrival with only the time filled in.
     #[must_use]
     pub const fn new(at: Timestamp) -> Self {
         Self {
@@ -204,16 +208,16 @@ impl SpoolRecipient {
 /// How a recipient gets a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Route {
-    /// Into a mailbox of this account.
+    /// The message is delivered into a mailbox of this local account.
     Local(AccountId),
-    /// To the mail exchangers of this domain.
+    /// The message is sent to the mail exchangers (MX) of this remote domain.
     Remote(DomainName),
-    /// The message is discarded: for measuring how fast mail is accepted.
+    /// The message is discarded. This route exists for benchmarks of how fast mail is accepted.
     Discard,
-    /// Into the spool of another tenant of this server, where the recipient's address is resolved.
+    /// The message is passed to the mail queue of another tenant of this server, which resolves the recipient's address.
     Tenant(TenantId),
-    /// To the mail exchangers of this domain, with a return path other than the message's own: an SRS address for forwarded
-    /// mail, so that SPF passes, or an address that names the recipient (VERP).
+    /// The message is sent to the mail exchangers of this domain, with an envelope sender other than its own: an SRS address for
+    /// forwarded mail, so that SPF passes, or an address that names the recipient (VERP).
     Forward {
         /// The domain to whose mail exchangers the message is delivered.
         domain: DomainName,
@@ -222,19 +226,22 @@ pub enum Route {
     },
     /// The recipient is a webhook, which gets an event instead of the message.
     Webhook(Box<WebhookRoute>),
-    /// To the mailing list that has the recipient's address: a post, a bounce or a request to unsubscribe.
+    /// The message goes to the mailing list that has the recipient's address. It is a post, a bounce or a request to unsubscribe.
     List,
-    /// To the members of the mailing list that has the recipient's address: a post that the list has accepted.
+    /// The message is a post that a mailing list has accepted, and is distributed to the list's members. The recipient's address
+    /// is the list's.
     Members {
         /// The number of the last list member who has got a copy of the post. The distribution continues with the next member.
         after: Option<u64>,
     },
-    /// To an external archive, with the envelope in header fields and the return path `<>`. The delivery is retried forever.
+    /// A copy of the message is sent to an external archive, with the original envelope in added header fields and the null
+    /// sender `<>`. The delivery is retried forever.
     Archive(Box<ArchiveRoute>),
 }
 
 impl Route {
-    /// Returns the remote domain to which the message goes, or the pseudo-domain that names a webhook's queue.
+    /// Returns the remote domain to which the message goes. For a webhook, returns the made-up domain name by which its delivery
+    /// queue is known.
     #[must_use]
     pub const fn remote_domain(&self) -> Option<&DomainName> {
         match self {
@@ -349,10 +356,12 @@ pub struct Pause {
 }
 
 impl Pause {
-    /// The longest pause that is ever planned: the longest wait in `queue.retry` is a day, and jitter adds up to a tenth.
+    /// The longest that deliveries to a domain are ever paused. The longest wait in the setting `queue.retry` is a day, and
+    /// random jitter adds up to a tenth.
     const MAX_DURATION: Duration = Duration::from_hours(27);
 
-    /// Whether the pause is in force at `now`. A pause that was written while the clock was ahead does not count.
+    /// Whether deliveries to the domain are paused at `now`. A pause that begins in the future or ends too far ahead does not
+    /// count, because it was written while the clock was ahead.
     #[must_use]
     pub fn holds(&self, now: Timestamp) -> bool {
         self.since <= now && now < self.until && self.until <= now + Self::MAX_DURATION
@@ -382,7 +391,7 @@ pub struct Spooled {
     pub options: MailOptions,
     /// DKIM-Signature fields, which are sent to other servers before the data: at most [`MAX_SIGNATURES_OCTETS`] bytes.
     pub signatures: Bytes,
-    /// The result of the checks before the message was accepted.
+    /// The result of the checks (such as SPF, DMARC and spam scanners) before the message was accepted.
     pub screening: Screening,
     /// 1 to [`MAX_RECIPIENTS`] recipients, numbered from 0 in this order.
     pub recipients: Vec<Addressee>,

@@ -1,4 +1,4 @@
-//! Usage, limits and counters of tenants and accounts: small records, written with every append.
+//! Usage, limits and counters of tenants and accounts: small records that are rewritten whenever a message is stored.
 
 use message::mailbox::{DocumentId, ModSeq, UidValidity};
 use serde::{Deserialize, Serialize};
@@ -69,8 +69,8 @@ pub struct TenantState {
     pub accounts: u32,
     /// How many domains the tenant has.
     pub domains: u32,
-    /// New accounts start at this UIDVALIDITY or above, so that clients never confuse the mailboxes of an
-    /// account that was deleted and created again.
+    /// The lowest UIDVALIDITY for the mailboxes of the tenant's next new account. If an account is deleted and created again, its
+    /// mailboxes thus get new values, and IMAP clients discard their caches.
     pub next_uid_validity: UidValidity,
 }
 
@@ -81,8 +81,8 @@ pub struct AccountState {
     pub usage: Usage,
     /// The account's storage quota.
     pub limits: Limits,
-    /// The MODSEQ of the account's newest change. One counter for all mailboxes is enough for RFC 7162 §3.1, and is the state
-    /// that JMAP needs.
+    /// The MODSEQ of the account's newest change. All mailboxes of the account share this counter, which RFC 7162 §3.1 allows,
+    /// and which gives JMAP one state for the whole account.
     pub modseq: ModSeq,
     /// The UIDVALIDITY of the account's next mailbox.
     pub next_uid_validity: UidValidity,

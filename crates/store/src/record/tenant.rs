@@ -1,4 +1,5 @@
-//! The tier, status and daily usage of tenants, and their pending domains and branding.
+//! The service tier, status and daily usage of tenants, their domains that await verification, and the branding of their login
+//! pages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ use super::state::{Limits, TenantState, Usage};
 /// The values of the tier are copied here, because commands cannot read the configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantPlan {
-    /// The name of the tenant's tier.
+    /// The name of the tenant's service tier, a set of limits and features that the configuration defines.
     pub tier: Option<String>,
     /// The tenant's limits. The limits on accounts and storage are enforced through their copies in [`TenantState`].
     pub limits: BTreeMap<Resource, u64>,
@@ -24,14 +25,14 @@ pub struct TenantPlan {
     pub features: Option<BTreeSet<String>>,
     /// Whether the features were set individually for this tenant, and so do not change with its service tier.
     pub has_adjusted_features: bool,
-    /// The tenant's status, which applies as long as the tenant is not deleted.
+    /// Whether the tenant is active, restricted or suspended. The value is ignored while the field `deleted` is set.
     pub standing: Status,
     /// When the tenant was deleted.
     pub deleted: Option<Timestamp>,
 }
 
 impl TenantPlan {
-    /// Derives a plan from the quota in a tenant's state, for a tenant that has no stored plan.
+    /// Derives a plan (limits, features and status) from the quota in a tenant's counters, for a tenant that has no stored plan.
     #[must_use]
     pub fn of_state(state: &TenantState) -> Self {
         let mut plan = Self::default();
@@ -42,7 +43,8 @@ impl TenantPlan {
         plan
     }
 
-    /// Returns the tenant's effective status: `Deleted` if it was deleted, or else `standing`.
+    /// Returns the tenant's effective status: `Deleted` if it was deleted, or else the status that is stored in the field
+    /// `standing`.
     #[must_use]
     pub fn status(&self) -> Status {
         self.deleted.map_or(self.standing, |_| Status::Deleted)
@@ -75,7 +77,7 @@ pub enum Status {
     /// The tenant can use everything in its plan.
     #[default]
     Active,
-    /// Mail is received and can be read; nothing can be sent or added.
+    /// The tenant receives mail and its users can read it, but they cannot send or add anything.
     Restricted,
     /// Nobody can log in.
     Suspended {
@@ -197,7 +199,8 @@ pub struct DayUsage {
 }
 
 impl DayUsage {
-    /// Returns this usage with the numbers of accounts, domains and bytes replaced by those in `state`.
+    /// Returns this day's usage, with the numbers of accounts, domains and bytes replaced by the tenant's current counters in
+    /// `state`.
     #[must_use]
     pub const fn with(&self, state: &TenantState) -> Self {
         Self {
@@ -234,8 +237,8 @@ pub struct Notice {
     pub day: Day,
 }
 
-/// Records when mail for a tenant was first refused because its storage was full. The record is out of date once usage or quota
-/// have changed.
+/// Records when mail for a tenant was first refused because its storage was full. The record no longer applies once the tenant's
+/// usage or quota differs from the values stored here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StorageFull {
     /// When mail was first refused.
@@ -246,7 +249,7 @@ pub struct StorageFull {
     pub limits: Limits,
 }
 
-/// The report on the erasure of a tenant.
+/// The report on the permanent deletion ("erasure") of a tenant's data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Erasure {
     /// The name of the tenant.

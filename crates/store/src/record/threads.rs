@@ -14,7 +14,7 @@ records! {
 /// by age, the oldest thread first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct KnownThread {
-    /// The MODSEQ of the thread's first message.
+    /// The MODSEQ at which the thread's first message was stored.
     pub begun: ModSeq,
     /// The id of the thread, which may have been merged into another thread since.
     pub id: ThreadId,
@@ -25,6 +25,6 @@ pub struct KnownThread {
 pub struct ThreadMerge {
     /// The older thread, into which the thread named in this record's key was merged.
     pub into: KnownThread,
-    /// The MODSEQ of the message that has connected the two threads.
+    /// The MODSEQ at which the threads were merged, because a new message referred to both.
     pub at: ModSeq,
 }

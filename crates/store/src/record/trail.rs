@@ -14,15 +14,16 @@ use serde::{Deserialize, Serialize};
 pub use super::settlement::Settlement;
 use super::{deserialize_trailing_field, mailbox::Parsed, outcome::Appended, spool::Arrival};
 
-/// Maximum size in bytes of the actor's path in a step of a message's history.
+/// Maximum size in bytes of `TrailStep::actor`, the path that names the part of the server that has recorded an entry of a
+/// delivery history.
 pub const MAX_ACTOR_OCTETS: usize = 256;
-/// How many recipients the first step of a message's history lists at most.
+/// The most recipients that are listed in the first entry of a message's delivery history.
 pub const MAX_TRAIL_RECIPIENTS: usize = 100;
 /// Maximum size in bytes of the text in a delivery history that describes what filters and Sieve scripts did with the message.
 pub const MAX_NOTE_OCTETS: usize = 4096;
 
-/// Records that a Sieve script has answered a sender (`vacation`) or seen a message (`duplicate`). The record's key identifies
-/// the sender or the message.
+/// A fact that is remembered until it expires, such as that a Sieve script has answered a sender (`vacation`) or seen a message
+/// (`duplicate`). The record's key states the fact, for example by identifying the sender or the message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tracked {
     /// When the record expires.
@@ -32,7 +33,7 @@ pub struct Tracked {
 /// Where the export of message histories as OTLP traces continues after a restart or a change of the cluster's leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OtlpPosition {
-    /// Steps of message histories from this time on may not have been exported yet.
+    /// Entries of delivery histories from this time on may not have been exported as OTLP traces yet.
     pub since: Timestamp,
     /// The export is finished for all messages whose id has a timestamp before this time: all entries of their delivery histories
     /// were exported, and they can get no new entries.
@@ -42,14 +43,15 @@ pub struct OtlpPosition {
 /// One entry ("step") in the delivery history of a message, such as its acceptance or a delivery attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrailStep {
-    /// When the step happened.
+    /// When the event happened that this entry of the delivery history records.
     pub at: Timestamp,
     /// The id of the [`Settle`](crate::command::Settle) command that recorded this result of a delivery attempt. A retry of that
     /// command is recognised by this id.
     pub command: Option<CommandId>,
-    /// The path of the actor that proposed the command, at most [`MAX_ACTOR_OCTETS`] bytes; empty for a local delivery.
+    /// The path that names the actor (the supervised task, such as a connection or a queue) that has caused this history entry:
+    /// at most [`MAX_ACTOR_OCTETS`] bytes. Empty for a local delivery.
     pub actor: String,
-    /// What happened to the message or its recipient in this step.
+    /// What happened to the message or its recipient.
     pub event: TrailEvent,
     /// The message's Subject and Message-ID, set only in the first entry of its history. An empty value is not encoded, so older
     /// records without this field stay readable.
@@ -70,7 +72,8 @@ pub struct Headline {
     pub subject: Bytes,
     /// The value of the Message-ID header field.
     pub message_id: Bytes,
-    /// For each recipient that the sender has named by an alias: its number, the alias, and its own address.
+    /// For each recipient that the sender has addressed by an alias: the recipient's number, the alias, and the address to which
+    /// the alias was resolved.
     pub aliases: Vec<(u16, EmailAddress, EmailAddress)>,
 }
 
@@ -101,9 +104,9 @@ impl Headline {
     }
 }
 
-/// A one-byte placeholder for an id at the end of a text in the first entry of a delivery history. The SMTP reply there ends with
-/// the message's id, and the actor's path with the connection's id. Both ids are stored elsewhere too, so the placeholder saves
-/// 50 bytes for each message.
+/// A one-byte placeholder that is stored instead of an id, which saves 50 bytes for each message. Two texts in the first entry of
+/// a delivery history end with an id that is also stored elsewhere: the SMTP reply with the message's id, and the field `actor`
+/// with the connection's id.
 const ID_PLACEHOLDER: &str = "\0";
 
 /// Replaces `id` at the end of a text by a one-byte placeholder, to save space.
@@ -122,7 +125,8 @@ fn restore_id(text: &mut String, id: Option<Id>) {
 }
 
 impl TrailStep {
-    /// Restores the ids in the step's texts that were replaced by a placeholder when the step was stored.
+    /// Puts the message's and the connection's id back into this history entry's texts, where they were stored as one-byte
+    /// placeholders to save space.
     pub(crate) fn restore_ids(mut self, message: MessageId) -> Self {
         if let TrailEvent::Accepted { arrival, reply, .. } = &mut self.event {
             restore_id(reply, Some(message.id()));
@@ -154,19 +158,20 @@ pub enum TrailEvent {
     Appended {
         /// The account that got the message.
         account: AccountId,
-        /// The mailbox and UID of the stored message. A repeated command is answered with this value.
+        /// The mailbox and UID of the stored message. If the command that stored the message is repeated, it gets this value as
+        /// its answer.
         appended: Appended,
         /// Whether all, part or none of the message's MIME structure was parsed to build its IMAP summary.
         parsed: Parsed,
     },
     /// A delivery attempt ended, other than by storing the message in a mailbox.
     Settled(Settlement),
-    /// An administrator removed the recipient from the spool.
+    /// An administrator has removed the recipient from the mail queue.
     Removed {
         /// The reason that was given for the removal.
         why: String,
     },
-    /// Filters or scripts have decided how the message is delivered. The delivery itself is the next step.
+    /// Filters or scripts have decided how the message is delivered. The delivery itself is the next entry of the history.
     Filtered {
         /// What the filters and scripts did, and why.
         note: String,
@@ -174,7 +179,7 @@ pub enum TrailEvent {
 }
 
 impl TrailEvent {
-    /// Whether this event is the last for its recipient, which has thereby left the spool.
+    /// Whether this event ends the delivery history of its recipient, because the recipient has left the mail queue.
     #[must_use]
     pub const fn is_last(&self) -> bool {
         match self {
@@ -190,7 +195,7 @@ impl TrailEvent {
     }
 }
 
-/// A recipient as it is listed in the first step of a message's history.
+/// A recipient as it is listed in the first entry of a message's delivery history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrailRecipient {
     /// The address to which the message is delivered.

@@ -14,11 +14,11 @@ use super::event::{Event, EventType};
 /// The most webhooks that a tenant, or the server as a whole, may have.
 pub const MAX_WEBHOOKS: usize = 10;
 
-/// A webhook's delivery queue is named like a domain: the webhook's id plus this suffix, which never exists in DNS. RFC 6761
-/// §6.4
+/// Delivery queues are named by domains, so a webhook's queue gets a made-up domain: the webhook's id plus this suffix. Names
+/// under `.invalid` never exist in DNS. RFC 6761 §6.4
 pub const QUEUE_SUFFIX: &str = ".webhook.invalid";
 
-/// The webhooks of a tenant. They are one record, because commands cannot read ranges of keys.
+/// The webhooks of a tenant. They are all in one record, because the store's commands can only read single keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Webhooks(pub Vec<Webhook>);
 
@@ -52,7 +52,7 @@ impl std::fmt::Debug for Webhook {
     }
 }
 
-/// The name of the queue of a webhook; `None` if the id is malformed.
+/// Returns the made-up domain name by which a webhook's delivery queue is known; `None` if the webhook's id is malformed.
 #[must_use]
 pub fn queue_of(webhook: &str) -> Option<DomainName> {
     DomainName::parse(format!("{webhook}{QUEUE_SUFFIX}").as_bytes()).ok()
@@ -82,7 +82,7 @@ pub struct WebhookAttempt {
     pub id: Id,
     /// The event that was sent, kept so that it can be sent again.
     pub event: Event,
-    /// The message in the spool of which the webhook was a recipient.
+    /// The id of the queued message that carried the event. The queue treats a webhook as a recipient of that message.
     pub message: MessageId,
     /// The HTTP status, if there was a response.
     pub status: Option<u16>,

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 /// Which of a domain's MTA-STS and DMARC policies the command `domain enforce` has switched to strict mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Enforcement {
-    /// When the domain was created. The record does not apply to a later domain of the same name.
+    /// When the domain was created. If the domain is deleted and added again, this time differs, and the record no longer
+    /// applies.
     pub domain_created: Timestamp,
     /// Whether the domain's MTA-STS mode is `enforce`.
     pub mta_sts: bool,
@@ -45,18 +46,20 @@ pub struct TlsSummary {
 /// The state of a domain whose DNS records the server maintains at a DNS provider.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Publication {
-    /// When the domain was created. The record does not apply to a later domain of the same name.
+    /// When the domain was created. If the domain is deleted and added again, this time differs, and the record no longer
+    /// applies.
     pub domain_created: Timestamp,
     /// The server's host names when the operator last published the domain's records.
     pub hostnames: Vec<String>,
     /// Whether the domain's mail came to this server when the operator last published its records.
     pub has_mail: bool,
-    /// The domain's DMARC record from before `domain enforce` made it strict, if that record was not written by this server.
+    /// The DMARC record that the domain had before the command `domain enforce` published a strict one. Set only if that earlier
+    /// record was not written by this server.
     pub replaced_dmarc: Option<String>,
     /// The DNS records that the server may replace and delete. Each is stored here before it is published.
     pub own: Vec<OwnRecord>,
-    /// For each new DKIM key that waits to be used for signing, by selector: since when the name servers have served its public
-    /// key.
+    /// For each new DKIM key that is not used for signing yet, by selector: since when the domain's name servers have served the
+    /// key's public part.
     pub keys_seen: BTreeMap<String, Timestamp>,
     /// The error of the last failed attempt to publish the records.
     pub error: Option<String>,

@@ -1,4 +1,5 @@
-//! Reads one tenant's part of the directory in pages. Each page may come from another view.
+//! Reads one tenant's domains, addresses, accounts and access records in pages. Each page may come from a different snapshot of
+//! the store.
 
 use message::id::TenantId;
 
@@ -23,19 +24,20 @@ pub struct DirectoryPage {
     pub records: Vec<DirectoryRecord>,
     /// The names of tenants. The system tenant stores these names, so the list is empty when another tenant is read.
     pub tenant_names: Vec<(TenantId, String)>,
-    /// The keys of roles, credentials, second factors and rules.
+    /// The keys of the page's roles, credentials, second factors, and policy records such as lists of allowed senders.
     pub access_keys: Vec<Key>,
     /// The keys of all records in this page, including damaged records, in order.
     pub keys: Vec<Key>,
-    /// How many key ranges of the directory could not be read, counted as in [`everything`](super::everything).
+    /// How many ranges of keys could not be read because of damage or an outage. As in [`everything`](super::everything), a
+    /// damaged address record counts as one range.
     pub unreadable: usize,
     /// The position after which the next page begins. `None` on the last page.
     pub next: Option<Vec<u8>>,
 }
 
 impl DirectoryPage {
-    /// Reads at most `limit` records after the position `after`, which is empty for the first page. The page is valid only if
-    /// [`View::check_available`] passes afterwards.
+    /// Reads at most `limit` records after the position `after`, which is empty for the first page. The caller must then call
+    /// [`View::check_available`]: if the store has become unavailable, the page is not valid.
     #[must_use]
     pub fn read(view: &View, tenant: TenantId, after: &[u8], limit: usize) -> Self {
         let mut page = Self::default();
@@ -75,7 +77,8 @@ impl DirectoryPage {
         page
     }
 
-    /// Adds rows to the page until it is full or an unwanted table begins, and moves `after` past each row.
+    /// Adds rows to the page until the page is full or the scan reaches a table that pages do not include. Moves the position
+    /// `after` past each row.
     fn scan_rows_into_page(
         &mut self,
         view: &View,
@@ -149,8 +152,8 @@ fn tables_in_directory_pages() -> impl Iterator<Item = TableId> {
     tables.into_iter().chain(access_tables())
 }
 
-/// Returns the position after which the next scan begins: `after` itself if that is in a wanted table, or else a position just
-/// before the next wanted table.
+/// Returns the position after which the next range scan begins: `after` itself if that is in a table that pages include, or else
+/// a position just before the next such table.
 fn find_next_scan_start(tenant: TenantId, after: &[u8]) -> Option<Vec<u8>> {
     let mut before = tables_in_directory_pages()
         .filter(|table| table.tenant_range(tenant).end().is_some_and(|end| after < end))

@@ -27,7 +27,7 @@ pub struct DueRow {
     pub priority: Priority,
     /// When the attempt fell due.
     pub due: Timestamp,
-    /// The message in the spool.
+    /// The id of the queued message.
     pub message: MessageId,
     /// The number of the recipient within the message.
     pub recipient: RecipientNumber,
@@ -55,7 +55,7 @@ pub struct DuePage {
     pub next: Option<Timestamp>,
 }
 
-/// At most `limit` recipients of a queue that are due.
+/// Lists at most `limit` recipients of a delivery queue whose next attempt is due.
 pub fn due_rows(
     view: &View,
     tenant: TenantId,
@@ -84,8 +84,9 @@ pub fn due_rows(
     Ok(page)
 }
 
-/// A cursor into the due index of one queue, which remembers the entries that are left to read. Deleted entries stay as
-/// tombstones until the next compaction, and a read from the beginning would have to skip them all.
+/// A cursor over the recipients of one delivery queue, in the order of their next delivery attempts. It remembers which entries
+/// of that index are left to read. Deleted entries stay as tombstones until the next compaction, and a read from the beginning
+/// would have to skip them all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DueCursor(Vec<UnreadRange>);
 
@@ -110,7 +111,8 @@ impl DueCursor {
         Self(ranges.into())
     }
 
-    /// Whether any of the cursor's ranges is still to be read from its very beginning.
+    /// Whether the cursor has a range of due recipients from which nothing was read yet, and which begins at the earliest
+    /// possible due time.
     #[must_use]
     pub fn is_unread(&self) -> bool {
         self.0
@@ -118,7 +120,8 @@ impl DueCursor {
             .any(|rest| rest.from == first_key_due_at(&rest.prefix, Timestamp::EPOCH))
     }
 
-    /// Adds the unread entries of `other` to this cursor. Where both cover the same range, the earlier position wins.
+    /// Adds the ranges of due recipients that `other` has yet to read to this cursor. Where both cursors cover the same range,
+    /// reading continues at the earlier of their positions.
     pub fn merge(&mut self, other: Self) {
         for rest in other.0 {
             match self.0.iter_mut().find(|known| known.prefix == rest.prefix) {
@@ -160,7 +163,7 @@ impl DueCursor {
     }
 }
 
-/// At most `limit` recipients of a queue that fall due at a time or later.
+/// Lists at most `limit` recipients of a delivery queue whose next attempt is due at the given time or later.
 pub fn due_from(
     view: &View,
     tenant: TenantId,
@@ -178,11 +181,12 @@ pub fn due_from(
     Ok(rows)
 }
 
-/// The position of a remote domain in the due index: its partition and name. Domains are visited in the order of the index.
+/// The position of a remote domain in the index of queued recipients by due time: the storage partition and the domain's name.
+/// Domains are visited in the order of that index.
 pub type DomainPlace = (Partition, DomainName);
 
-/// Finds the first remote domain after the position `after` that has scheduled recipients, due now or later. A domain can appear
-/// in several partitions.
+/// Finds the first remote domain after the position `after` that has queued recipients with a delivery attempt due now or later.
+/// A domain can appear once for each storage partition.
 pub fn domain_after(
     view: &View,
     tenant: TenantId,
@@ -233,9 +237,9 @@ pub fn due_messages(
     Ok(found)
 }
 
-/// Returns the partitions in which a tenant has scheduled recipients. The result is cached in the view, because the search has to
-/// step over deleted records. Repeating it for each of 10,000 domains would take minutes, during which the open view keeps all
-/// new mail in memory.
+/// Returns the storage partitions in which a tenant has recipients with a delivery attempt due now or later. The result is cached
+/// in the snapshot `view`, because the search has to step over deleted records. Repeating the search for each of 10,000 domains
+/// would take minutes, and while a snapshot is open, all new mail is kept in memory.
 fn partitions_with_scheduled_recipients(view: &View, tenant: TenantId) -> Result<Vec<Partition>, StoreError> {
     let mut known = view.due_partitions.lock();
     Ok(match known.entry(tenant) {
@@ -244,8 +248,8 @@ fn partitions_with_scheduled_recipients(view: &View, tenant: TenantId) -> Result
     })
 }
 
-/// Limits this view's later reads of a tenant's due index (queued mail by the time of its next attempt) to the storage partitions for
-/// which `is_wanted` returns true.
+/// Makes the snapshot `view` ignore some of a tenant's queued mail: its later searches for recipients that are due look only at
+/// the storage partitions for which `is_wanted` returns true.
 pub fn restrict_due_index(
     view: &View,
     tenant: TenantId,
@@ -257,7 +261,8 @@ pub fn restrict_due_index(
     Ok(())
 }
 
-/// Returns the key prefixes of a queue in the due index, one for each partition and priority.
+/// Returns the key prefixes of one delivery queue in the index of recipients by due time, one for each storage partition and
+/// priority.
 fn queue_key_prefixes(
     view: &View,
     tenant: TenantId,
@@ -270,7 +275,8 @@ fn queue_key_prefixes(
     Ok(prefixes.collect())
 }
 
-/// A fallback for [`due_rows`] when the due index cannot be read. Scans the tenant's whole spool instead.
+/// A fallback for [`due_rows`] when the index of recipients by due time cannot be read. Finds the due recipients by scanning all
+/// queued messages of the tenant.
 pub fn due_without_index(
     view: &View,
     tenant: TenantId,
@@ -309,12 +315,13 @@ pub fn due_without_index(
     Ok(page)
 }
 
-/// Returns the first key under a prefix from [`queue_key_prefixes`] whose due time is `time` or later.
+/// Returns the lowest key that a recipient with the due time `time` or later can have, under a prefix from
+/// [`queue_key_prefixes`].
 fn first_key_due_at(prefix: &[u8], time: Timestamp) -> Vec<u8> {
     [prefix, &time.as_millis().to_be_bytes()].concat()
 }
 
-/// Returns the first key under a prefix of the due index that is not yet due at `now`.
+/// Returns the lowest key under `prefix` that a recipient can have whose next delivery attempt is later than `now`.
 fn first_key_due_after(prefix: &[u8], now: Timestamp) -> Vec<u8> {
     first_key_due_at(prefix, Timestamp::from_millis(now.as_millis().saturating_add(1)))
 }
