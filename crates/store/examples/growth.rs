@@ -42,10 +42,10 @@ use fixture::{NOW, TENANT, accept, add_account, append, blob, id, noise, propose
 const BODY_OCTETS: usize = 4096;
 /// The size in bytes of the cached header fields that are stored with each message, for message lists.
 const SUMMARY_OCTETS: usize = 1100;
-const WRITERS: u64 = 50;
+const CONCURRENT_WRITERS: u64 = 50;
 const MAILBOXES: u64 = 20;
 /// How many messages are stored for each line of results, unless `--step` gives another number.
-const STEP: u64 = 100_000;
+const MESSAGES_PER_RESULT_LINE: u64 = 100_000;
 
 fn main() {
     let mut arguments = HashMap::new();
@@ -59,18 +59,21 @@ fn main() {
             .map_or(default, |value| value.parse().unwrap())
     };
     let dir = PathBuf::from(arguments.get("--dir").unwrap());
-    let (messages, step) = (number("--messages", 1_000_000), number("--step", STEP));
+    let (messages, step) = (
+        number("--messages", 1_000_000),
+        number("--step", MESSAGES_PER_RESULT_LINE),
+    );
 
     let start = Instant::now();
     let (store, report) = Store::open(&dir, Options::default()).unwrap();
     println!(
         "opened in {:?}, {} MiB of memory",
         start.elapsed(),
-        memory() >> 20
+        resident_memory_bytes() >> 20
     );
     if report.created {
         add_account(&store);
-        propose(&store, (1..MAILBOXES).map(create_account));
+        propose(&store, (1..MAILBOXES).map(build_create_account_proposal));
     }
     // Number the new messages from the store's count of commands on. Each earlier message took two commands, so no message has
     // such a number yet.
@@ -81,26 +84,26 @@ fn main() {
         .worker_threads(2)
         .build()
         .unwrap();
-    let files = watch(dir.join("store/keyspaces"));
+    let files = watch_file_sizes(dir.join("store/keyspaces"));
     println!(
         "| messages | per second | CPU ms | of it compaction | KiB written | memory MiB | disk MiB | tables |"
     );
     println!("|---|---|---|---|---|---|---|---|");
-    let mut before = Usage::now(&files);
+    let mut before = ResourceUsage::measure(&files);
     let mut done = first / 2;
     while done < messages {
         let (start, end) = (Instant::now(), next.load(Relaxed) + step);
-        let writers: Vec<_> = (0..WRITERS)
-            .map(|_| runtime.spawn(write(Arc::clone(&store), Arc::clone(&next), end)))
+        let writers: Vec<_> = (0..CONCURRENT_WRITERS)
+            .map(|_| runtime.spawn(store_messages(Arc::clone(&store), Arc::clone(&next), end)))
             .collect();
         for writer in writers {
             runtime.block_on(writer).unwrap();
         }
         next.store(end, Relaxed);
         done += step;
-        let after = Usage::now(&files);
+        let after = ResourceUsage::measure(&files);
         let rate = step as f64 / start.elapsed().as_secs_f64();
-        after.print(done, rate, &before, step, &store);
+        after.print_result_line(done, rate, &before, step, &store);
         before = after;
     }
     let start = Instant::now();
@@ -109,7 +112,7 @@ fn main() {
     println!("closed in {:?}", start.elapsed());
 }
 
-fn create_account(n: u64) -> Proposal {
+fn build_create_account_proposal(n: u64) -> Proposal {
     let create = CreateAccount {
         tenant: TENANT,
         account: AccountId::new(id(1, n)),
@@ -126,14 +129,14 @@ fn create_account(n: u64) -> Proposal {
 }
 
 /// The task of one concurrent writer: stores one message after another, until the shared counter `next` reaches `end`.
-async fn write(store: Arc<Store>, next: Arc<AtomicU64>, end: u64) {
+async fn store_messages(store: Arc<Store>, next: Arc<AtomicU64>, end: u64) {
     loop {
         let n = next.fetch_add(1, Relaxed);
         if n >= end {
             return;
         }
         let mut writer = store.blob_writer(TENANT, blob(n));
-        writer.push(&text(n, BODY_OCTETS)).await.unwrap();
+        writer.push(&generate_words(n, BODY_OCTETS)).await.unwrap();
         store.propose(accept(n, writer.seal())).await.unwrap();
         let mut append = append(n);
         if let Command::Append(append) = &mut append.command {
@@ -141,7 +144,7 @@ async fn write(store: Arc<Store>, next: Arc<AtomicU64>, end: u64) {
             let mailbox = n.wrapping_mul(0x9e37_79b9_7f4a_7c15) % MAILBOXES;
             append.account = AccountId::new(id(1, mailbox));
             append.mailbox = MailboxId::new(id(2, 6 * mailbox));
-            append.summary = Some(Bytes::from(text(n, SUMMARY_OCTETS)));
+            append.summary = Some(Bytes::from(generate_words(n, SUMMARY_OCTETS)));
         }
         store.propose(append).await.unwrap();
     }
@@ -149,7 +152,7 @@ async fn write(store: Arc<Store>, next: Arc<AtomicU64>, end: u64) {
 
 /// Generates `length` bytes of random words. Some words are frequent, so that zstd compresses the text to half its size, like
 /// real mail.
-fn text(n: u64, length: usize) -> Vec<u8> {
+fn generate_words(n: u64, length: usize) -> Vec<u8> {
     let mut text = Vec::with_capacity(length + 16);
     for &[high, low] in noise(n, length / 2).as_chunks().0 {
         // Taking the smaller of two random numbers favours small numbers, which makes some words more frequent than others.
@@ -167,7 +170,7 @@ fn text(n: u64, length: usize) -> Vec<u8> {
 }
 
 /// The CPU time that the benchmark process has used, and the bytes that it has written, since its start.
-struct Usage {
+struct ResourceUsage {
     cpu: Duration,
     compaction: Duration,
     written: u64,
@@ -175,8 +178,8 @@ struct Usage {
     files: Vec<u64>,
 }
 
-impl Usage {
-    fn now(files: &Files) -> Self {
+impl ResourceUsage {
+    fn measure(files: &EngineFileSizes) -> Self {
         let threads = fs::read_dir("/proc/self/task").unwrap();
         let worker = threads.map(|thread| thread.unwrap().path()).find(|thread| {
             fs::read_to_string(thread.join("comm")).is_ok_and(|name| name.starts_with("fjall"))
@@ -187,11 +190,11 @@ impl Usage {
             cpu: cpu_time(Path::new("/proc/self")),
             compaction: worker.map_or(Duration::ZERO, |worker| cpu_time(&worker)),
             written: written.unwrap().parse().unwrap(),
-            files: Keyspace::ALL.map(|space| written_to(files, space)).into(),
+            files: Keyspace::ALL.map(|space| bytes_written_to(files, space)).into(),
         }
     }
 
-    fn print(&self, done: u64, rate: f64, before: &Self, messages: u64, store: &Store) {
+    fn print_result_line(&self, done: u64, rate: f64, before: &Self, messages: u64, store: &Store) {
         let each = |octets: u64| octets as f64 / 1024.0 / messages as f64;
         let millis = |time: Duration| time.as_secs_f64() * 1e3 / messages as f64;
         let disk = store.disk_use();
@@ -209,7 +212,7 @@ impl Usage {
             millis(self.cpu - before.cpu),
             millis(self.compaction.saturating_sub(before.compaction)),
             each(self.written - before.written),
-            memory() >> 20,
+            resident_memory_bytes() >> 20,
             disk.octets() >> 20,
             spaces.collect::<String>(),
         );
@@ -217,11 +220,11 @@ impl Usage {
 }
 
 /// For each file of the storage engine, the largest size seen so far, and whether the file has stopped growing.
-type Files = Arc<Mutex<HashMap<PathBuf, (u64, bool)>>>;
+type EngineFileSizes = Arc<Mutex<HashMap<PathBuf, (u64, bool)>>>;
 
 /// Starts a thread that records the sizes of the storage engine's files in `dir`, until the process ends.
-fn watch(dir: PathBuf) -> Files {
-    let files = Files::default();
+fn watch_file_sizes(dir: PathBuf) -> EngineFileSizes {
+    let files = EngineFileSizes::default();
     let seen = Arc::clone(&files);
     std::thread::spawn(move || {
         loop {
@@ -245,7 +248,7 @@ fn watch(dir: PathBuf) -> Files {
 }
 
 /// The bytes that were written to the files of a keyspace, including files that have since been deleted.
-fn written_to(files: &Files, space: Keyspace) -> u64 {
+fn bytes_written_to(files: &EngineFileSizes, space: Keyspace) -> u64 {
     let number = 1 + Keyspace::ALL.iter().position(|&other| other == space).unwrap();
     let files = files.lock().unwrap();
     let own = files.iter().filter(|(path, _)| {
@@ -266,7 +269,7 @@ fn cpu_time(entry: &Path) -> Duration {
 }
 
 /// The resident memory of the process, in bytes.
-fn memory() -> u64 {
+fn resident_memory_bytes() -> u64 {
     let pages = fs::read_to_string("/proc/self/statm").unwrap();
     pages.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() * 4096
 }

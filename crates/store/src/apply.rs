@@ -102,7 +102,7 @@ impl<'r> Transaction<'r> {
         }
     }
 
-    pub(crate) fn value(&self, key: &Key) -> Result<Option<Bytes>, Rejected> {
+    pub(crate) fn read_raw_value(&self, key: &Key) -> Result<Option<Bytes>, Rejected> {
         match self.writes.get(key) {
             Some(value) => Ok(value.clone()),
             None => (self.read)(key),
@@ -110,11 +110,11 @@ impl<'r> Transaction<'r> {
     }
 
     pub(crate) fn exists(&self, key: &Key) -> Result<bool, Rejected> {
-        Ok(self.value(key)?.is_some())
+        Ok(self.read_raw_value(key)?.is_some())
     }
 
     pub(crate) fn find<R: Record>(&self, key: &Key) -> Result<Option<R>, Rejected> {
-        let value = self.value(key)?;
+        let value = self.read_raw_value(key)?;
         Ok(value.map(|value| Damaged::check(key, &value)).transpose()?)
     }
 
@@ -125,7 +125,9 @@ impl<'r> Transaction<'r> {
 
     /// Reads the record at a key, and treats a damaged record as absent. Use this where damage must not block the command.
     pub(crate) fn find_undamaged<R: Record>(&self, key: &Key) -> Result<Option<R>, Rejected> {
-        Ok(self.value(key)?.and_then(|value| record::decode(&value).ok()))
+        Ok(self
+            .read_raw_value(key)?
+            .and_then(|value| record::decode(&value).ok()))
     }
 
     pub(crate) fn put<R: Record>(&mut self, key: Key, record: &R) -> Result<(), Rejected> {
@@ -151,7 +153,7 @@ impl<'r> Transaction<'r> {
     }
 
     /// Returns how many keys the transaction has written or deleted so far.
-    pub(crate) fn written(&self) -> usize {
+    pub(crate) fn written_key_count(&self) -> usize {
         self.writes.len()
     }
 }

@@ -205,11 +205,11 @@ impl BackupDir {
     /// Creates the folders of a backup directory, and last its file `format`. Fails if the directory has foreign files.
     fn initialise(dir: &Path, content: BackupContent) -> Result<(), BackupError> {
         disk::create_dir_all(dir, 0o700).map_err(BackupError::io(dir))?;
-        for path in entries(dir)? {
+        for path in list_directory(dir)? {
             // A backup that was interrupted at its very beginning may have left these files and empty folders.
             let is_own_file = path.ends_with("lock") || path.ends_with("format.new");
             let is_own_dir =
-                SUBDIRECTORIES.iter().any(|name| path.ends_with(name)) && entries(&path)?.is_empty();
+                SUBDIRECTORIES.iter().any(|name| path.ends_with(name)) && list_directory(&path)?.is_empty();
             if !is_own_file && !is_own_dir {
                 return Err(BackupError::unusable(
                     dir,
@@ -265,11 +265,11 @@ impl BackupDir {
         })
     }
 
-    fn segment(&self, name: &str) -> PathBuf {
+    fn segment_path(&self, name: &str) -> PathBuf {
         segment_path(&self.dir, name)
     }
 
-    fn manifest(&self, name: &str) -> PathBuf {
+    fn manifest_path(&self, name: &str) -> PathBuf {
         self.dir.join("manifests").join(name)
     }
 
@@ -345,7 +345,7 @@ pub fn list(dir: &Path) -> Result<(Vec<Manifest>, Vec<PathBuf>), BackupError> {
 /// and is not sorted by its date alone.
 pub fn list_at(dir: &Path, now: Timestamp) -> Result<(Vec<Manifest>, Vec<PathBuf>), BackupError> {
     content_of(dir)?;
-    let mut paths = entries(&dir.join("manifests"))?;
+    let mut paths = list_directory(&dir.join("manifests"))?;
     paths.retain(|path| path.extension().is_none());
     paths.sort_unstable();
 
@@ -371,7 +371,7 @@ pub fn newest_name(dir: &Path, now: Timestamp) -> Result<Option<String>, BackupE
 }
 
 /// Finds the intact backup with this name or, without a name, the newest intact backup.
-fn find(dir: &Path, name: Option<&str>) -> Result<Manifest, BackupError> {
+fn find_intact_backup(dir: &Path, name: Option<&str>) -> Result<Manifest, BackupError> {
     let mut backups = list(dir)?.0.into_iter().rev();
     let found = backups.find(|backup| name.is_none_or(|name| backup.name() == name));
     found.ok_or_else(|| {
@@ -393,7 +393,7 @@ pub fn prune(dir: &Path, keep: usize) -> Result<(usize, u64), BackupError> {
     let intact = list_undamaged(dir)?;
     let count = intact.len().saturating_sub(keep.max(1));
     let (old, kept) = intact.split_at(count);
-    Ok((count, delete(&target, old, kept)?))
+    Ok((count, delete_backups(&target, old, kept)?))
 }
 
 /// Lists the backups in a directory, the oldest first, before old backups are deleted. Fails if a manifest or the file with the
@@ -422,10 +422,10 @@ fn require_intact_order(dir: &Path) -> Result<(), BackupError> {
 
 /// Deletes the `old` backups, and all segment files that no backup in `kept` needs. Returns the total size in bytes of the
 /// deleted segment files.
-fn delete(target: &BackupDir, old: &[Manifest], kept: &[Manifest]) -> Result<u64, BackupError> {
+fn delete_backups(target: &BackupDir, old: &[Manifest], kept: &[Manifest]) -> Result<u64, BackupError> {
     let dir = &target.dir;
     for manifest in old {
-        let path = target.manifest(&manifest.name());
+        let path = target.manifest_path(&manifest.name());
         fs::remove_file(&path).map_err(BackupError::io(&path))?;
     }
 
@@ -433,16 +433,16 @@ fn delete(target: &BackupDir, old: &[Manifest], kept: &[Manifest]) -> Result<u64
     // manifest lists files that are gone.
     let manifests = dir.join("manifests");
     disk::sync_dir(&manifests).map_err(BackupError::io(&manifests))?;
-    configuration::prune(dir, kept)?;
+    configuration::delete_all_except(dir, kept)?;
 
     let needed: BTreeSet<PathBuf> = kept
         .iter()
         .flat_map(|manifest| &manifest.parts)
-        .map(|part| target.segment(&part.name))
+        .map(|part| target.segment_path(&part.name))
         .collect();
     let mut freed = 0;
-    for folder in entries(&dir.join("segments"))? {
-        for path in entries(&folder)?
+    for folder in list_directory(&dir.join("segments"))? {
+        for path in list_directory(&folder)?
             .into_iter()
             .filter(|path| !needed.contains(path))
         {
@@ -453,7 +453,7 @@ fn delete(target: &BackupDir, old: &[Manifest], kept: &[Manifest]) -> Result<u64
     Ok(freed)
 }
 
-fn entries(dir: &Path) -> Result<Vec<PathBuf>, BackupError> {
+fn list_directory(dir: &Path) -> Result<Vec<PathBuf>, BackupError> {
     let entries = fs::read_dir(dir).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
     entries.map_err(BackupError::io(dir))
 }

@@ -108,7 +108,7 @@ impl Committer {
         // key.
         if let Some(remote) = self.core.engine.remote() {
             let tasks = tasks.iter().map(|queued| &queued.task);
-            remote::load_for(&self.core, tasks, &|key| remote.cached(key), &|keys| {
+            remote::prefetch_records_for_tasks(&self.core, tasks, &|key| remote.cached(key), &|keys| {
                 remote.load(keys).map(drop)
             });
         }
@@ -323,7 +323,7 @@ impl<'c> Batch<'c> {
     /// Takes the writes out of the batch in their stored form: encrypted if necessary, and with the sequence number of the last
     /// command.
     pub(crate) fn take_writes(&mut self) -> Vec<Write> {
-        let sequence = (self.commands > 0).then(|| sequence::write(self.sequence));
+        let sequence = (self.commands > 0).then(|| sequence::build_write(self.sequence));
         let mut writes: Vec<_> = self.writes.drain().chain(sequence).collect();
         if let Ok(Some(sealer)) = self.sealer {
             seal_records(sealer, &mut writes);

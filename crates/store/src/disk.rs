@@ -177,7 +177,7 @@ pub(crate) fn check_durable(path: &Path) -> io::Result<()> {
         .read(true)
         .custom_flags(OFlags::DIRECT.bits().cast_signed());
     match direct.open(path) {
-        Ok(stored) => compare(&cached, &stored),
+        Ok(stored) => require_same_content(&cached, &stored),
         Err(error) if error.kind() == ErrorKind::InvalidInput => {
             tracing::warn!(path = %path.display(), "no direct I/O: data that an earlier sync failed to write is not repaired");
             Ok(())
@@ -186,7 +186,7 @@ pub(crate) fn check_durable(path: &Path) -> io::Result<()> {
     }
 }
 
-fn compare(cached: &File, stored: &File) -> io::Result<()> {
+fn require_same_content(cached: &File, stored: &File) -> io::Result<()> {
     let length = cached.metadata()?.len();
     // A small file gets small buffers, because the allocator of an idle server would keep the pages of large buffers.
     let block =
@@ -236,7 +236,8 @@ mod tests {
                 let mut with_hole = octets.clone();
                 with_hole[hole.clone()].fill(0);
                 fs::write(&stored, &with_hole).unwrap();
-                let compared = compare(&File::open(&cached).unwrap(), &File::open(&stored).unwrap());
+                let compared =
+                    require_same_content(&File::open(&cached).unwrap(), &File::open(&stored).unwrap());
                 assert_eq!(
                     compared.is_ok(),
                     hole.is_empty(),

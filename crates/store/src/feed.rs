@@ -39,7 +39,7 @@ pub struct Committed {
 impl Feed {
     /// Converts a group of committed commands from the broadcast channel into an item of the change feed. An empty group signals
     /// that this node has missed changes or cannot decode them, so subscribers must reload their state.
-    fn of(group: Arc<Vec<Committed>>) -> Self {
+    fn from_committed_group(group: Arc<Vec<Committed>>) -> Self {
         if group.is_empty() {
             return Self::Lagged(1);
         }
@@ -51,7 +51,7 @@ impl Changes {
     /// Waits for the next changes; `None` when the store was closed. Safe to cancel.
     pub async fn next(&mut self) -> Option<Feed> {
         match self.0.recv().await {
-            Ok(group) => Some(Feed::of(group)),
+            Ok(group) => Some(Feed::from_committed_group(group)),
             Err(RecvError::Lagged(missed)) => Some(Feed::Lagged(missed)),
             Err(RecvError::Closed) => None,
         }
@@ -61,7 +61,7 @@ impl Changes {
     /// here.
     pub fn ready(&mut self) -> Option<Feed> {
         match self.0.try_recv() {
-            Ok(group) => Some(Feed::of(group)),
+            Ok(group) => Some(Feed::from_committed_group(group)),
             Err(TryRecvError::Lagged(missed)) => Some(Feed::Lagged(missed)),
             Err(TryRecvError::Empty | TryRecvError::Closed) => None,
         }

@@ -16,7 +16,7 @@ pub(crate) const FORMAT_TITLE: &str = "angarium store format ";
 
 /// The folder in the data directory that has a file for each shard, with the sequence number of the newest command seen in that
 /// shard.
-pub(crate) const SHARD_MARKS: &str = "marks";
+pub(crate) const SHARD_MARKS_FOLDER: &str = "marks";
 
 /// The reason why a store cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -172,7 +172,7 @@ impl Layout {
             Ok(format) if format == FORMAT_3 || current_equivalent_format(format).is_some() => {
                 Ok(Some(format))
             }
-            Ok(REMOTE_FORMAT) => Err(refusal(
+            Ok(REMOTE_FORMAT) => Err(refusal_error(
                 &self.dir,
                 "its mail is in PostgreSQL, but store.postgres is not set",
             )),
@@ -212,6 +212,6 @@ impl Layout {
 }
 
 /// The error for a data directory that this process refuses to use, for a reason that the administrator must resolve.
-pub(crate) fn refusal(dir: &Path, reason: impl ToString) -> OpenError {
+pub(crate) fn refusal_error(dir: &Path, reason: impl ToString) -> OpenError {
     OpenError::io(dir)(io::Error::other(reason.to_string()))
 }

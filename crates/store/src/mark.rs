@@ -102,7 +102,7 @@ impl Mark {
     pub(crate) fn write(&mut self, sequence: u64) -> io::Result<()> {
         let [first, second] = SLOT_OFFSETS;
         let offset = if self.second_slot_is_next { second } else { first };
-        self.file.write_all_at(&encode(sequence), offset)?;
+        self.file.write_all_at(&encode_slot(sequence), offset)?;
         self.second_slot_is_next = !self.second_slot_is_next;
         if self.synced.elapsed() < SYNC_INTERVAL {
             return Ok(());
@@ -119,13 +119,13 @@ impl Mark {
     /// accepted a loss of data.
     pub(crate) fn reset(&mut self, sequence: u64) -> io::Result<()> {
         for offset in SLOT_OFFSETS {
-            self.file.write_all_at(&encode(sequence), offset)?;
+            self.file.write_all_at(&encode_slot(sequence), offset)?;
         }
         self.sync()
     }
 }
 
-fn encode(sequence: u64) -> [u8; SLOT_OCTETS] {
+fn encode_slot(sequence: u64) -> [u8; SLOT_OCTETS] {
     let mut slot = [0; SLOT_OCTETS];
     let (body, checksum) = slot.split_at_mut(16);
     let (magic, number) = body.split_at_mut(8);
@@ -146,7 +146,7 @@ fn read_slot(file: &File, offset: u64) -> io::Result<Option<u64>> {
         return Ok(None);
     };
     let sequence = u64::from_be_bytes(number);
-    Ok((encode(sequence) == slot).then_some(sequence))
+    Ok((encode_slot(sequence) == slot).then_some(sequence))
 }
 
 #[cfg(test)]

@@ -114,9 +114,9 @@ pub enum NewerStoreError {
 
 /// The store that a restore is about to replace, which may have changes from after the backup. It is read to learn which
 /// credentials were revoked since; nothing has been read yet.
-pub struct NewerStore(Source);
+pub struct NewerStore(StoreLocation);
 
-enum Source {
+enum StoreLocation {
     /// A local store. The lock keeps a server from changing its files.
     Directory {
         dir: PathBuf,
@@ -156,7 +156,7 @@ impl NewerStore {
             path: layout.lock.clone(),
             pid: None,
         })?;
-        Ok(Self(Source::Directory {
+        Ok(Self(StoreLocation::Directory {
             dir: dir.to_owned(),
             _lock: lock,
         }))
@@ -165,7 +165,7 @@ impl NewerStore {
     /// Wraps a snapshot of a store whose records are in a database.
     #[must_use]
     pub fn in_database(snapshot: Box<dyn Snapshot>) -> Self {
-        Self(Source::Database(snapshot))
+        Self(StoreLocation::Database(snapshot))
     }
 
     /// Reads the records of accounts, credentials and other access rights, and the records of the items in `files`. `restored` is
@@ -182,8 +182,8 @@ impl NewerStore {
     ) -> Result<NewerRecords, NewerStoreError> {
         let mut gaps = Vec::new();
         let snapshot = match self.0 {
-            Source::Directory { ref dir, .. } => read_directory(&Layout::of(dir), files, &mut gaps)?,
-            Source::Database(snapshot) => snapshot,
+            StoreLocation::Directory { ref dir, .. } => read_directory(&Layout::of(dir), files, &mut gaps)?,
+            StoreLocation::Database(snapshot) => snapshot,
         };
 
         // Choose the encryption keys for reading the store that the restore replaces. A store's root key never changes, so the
@@ -193,7 +193,7 @@ impl NewerStore {
         let keyring = if keyring.is_unlocked() {
             Arc::clone(keyring)
         } else {
-            Arc::new(keyring.fresh())
+            Arc::new(keyring.with_empty_cache())
         };
         let view = View::new(snapshot, Arc::default(), keyring, None);
 

@@ -125,7 +125,7 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened<FjallEngine>,
         refuse_unaccepted_loss(&loss, &layout, options)?;
     }
 
-    journal::remove_copy(&layout.store).map_err(OpenError::io(&layout.store))?;
+    journal::remove_torn_journal_copy(&layout.store).map_err(OpenError::io(&layout.store))?;
 
     // Convert a store of an older format.
     if format == Some(FORMAT_3) || layout.upgrade.exists() {
@@ -140,7 +140,7 @@ pub(crate) fn open(dir: &Path, options: &Options) -> Result<Opened<FjallEngine>,
     // After a loss or a restore, clients may have seen UIDs and MODSEQs that the store no longer knows. Skip past them.
     if loss.is_some() || options.backup_age.is_some() {
         advance_counters(&engine, options.backup_age.unwrap_or_default()).map_err(unreadable)?;
-        let written = engine.write(Group::new(vec![sequence::write(sequence)], true));
+        let written = engine.write(Group::new(vec![sequence::build_write(sequence)], true));
         written.map_err(unreadable)?;
         mark.reset(sequence).map_err(OpenError::io(&layout.mark))?;
     }

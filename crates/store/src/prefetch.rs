@@ -49,7 +49,7 @@ pub enum PrefetchMethod {
 }
 
 /// The offsets and lengths to prefetch, grouped by file.
-type Ranges = BTreeMap<PathBuf, Vec<(u64, u32)>>;
+type RangesByFile = BTreeMap<PathBuf, Vec<(u64, u32)>>;
 
 impl PrefetchMethod {
     /// Returns [`Self::IoUring`] after checking that this process can use io_uring.
@@ -68,7 +68,7 @@ impl PrefetchMethod {
         }
 
         let advised = match self {
-            Self::SystemCalls => advise(&ranges),
+            Self::SystemCalls => prefetch_with_fadvise(&ranges),
             Self::IoUring => prefetch_with_io_uring(&ranges),
         };
         if let Err(why) = advised {
@@ -82,8 +82,8 @@ impl PrefetchMethod {
 fn collect_uncached_ranges(
     mut values: impl Iterator<Item = Option<FileRange>>,
     is_cached: fn(&FileRange) -> bool,
-) -> Ranges {
-    let mut ranges = Ranges::new();
+) -> RangesByFile {
+    let mut ranges = RangesByFile::new();
     let Some(first) = values.next().flatten().filter(|first| !is_cached(first)) else {
         return ranges;
     };
@@ -106,7 +106,7 @@ fn is_cached(range: &FileRange) -> bool {
         .is_ok_and(|file| preadv2(file, buffers, range.offset, ReadWriteFlags::NOWAIT).is_ok())
 }
 
-fn advise(ranges: &Ranges) -> io::Result<()> {
+fn prefetch_with_fadvise(ranges: &RangesByFile) -> io::Result<()> {
     for (path, ranges) in ranges {
         let file = File::open(path)?;
         for &(offset, length) in ranges {
@@ -117,7 +117,7 @@ fn advise(ranges: &Ranges) -> io::Result<()> {
 }
 
 /// Prefetches with io_uring. Each call sets up a ring of its own, which costs less than one read from the disk.
-fn prefetch_with_io_uring(ranges: &Ranges) -> io::Result<()> {
+fn prefetch_with_io_uring(ranges: &RangesByFile) -> io::Result<()> {
     let mut ring = new_ring()?;
     let mut files = Vec::new();
     for (path, ranges) in ranges {

@@ -68,7 +68,7 @@ impl Task {
 
 #[derive(Debug)]
 pub(crate) struct Queue {
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<QueueState>,
     /// Wakes the committer thread when a task arrives or the queue is closed.
     filled: Condvar,
     /// Wakes the async task that reads this queue when work arrives. A cluster replica has such a task instead of a committer
@@ -78,7 +78,7 @@ pub(crate) struct Queue {
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct QueueState {
     limits: Options,
     tasks: VecDeque<Queued>,
     octets: usize,
@@ -92,7 +92,7 @@ struct Waiting {
 impl Queue {
     pub(crate) fn new(options: &Options) -> Self {
         Self {
-            waiting: Mutex::new(Waiting {
+            waiting: Mutex::new(QueueState {
                 limits: options.clone(),
                 tasks: VecDeque::new(),
                 octets: 0,
@@ -222,7 +222,7 @@ impl Queue {
     }
 
     /// Locks the queue. No code that can panic runs while this lock is held.
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
+    fn lock(&self) -> MutexGuard<'_, QueueState> {
         self.waiting.lock()
     }
 }

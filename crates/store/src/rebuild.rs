@@ -47,10 +47,10 @@ use crate::{
 const COUNTER_ADVANCE: u32 = 1 << 20;
 /// How much further the UID and MODSEQ counters are advanced for each second of a restored backup's age. So a second restore of
 /// the same backup also skips the values that were used after the first restore.
-const ADVANCE_PER_SECOND: u64 = 4;
+const COUNTER_ADVANCE_PER_SECOND: u64 = 4;
 /// The most by which a backup's age may add to the advance of the UID and MODSEQ counters, because a wrong clock can make the age
 /// huge.
-const MAX_ADVANCE_FOR_AGE: u64 = 1 << 29;
+const MAX_COUNTER_ADVANCE_FOR_BACKUP_AGE: u64 = 1 << 29;
 
 /// Whether a record is derived from other records, so that [`rebuild`] computes it again.
 #[must_use]
@@ -105,8 +105,8 @@ pub fn rebuild(engine: &dyn Engine, lost: &dyn Fn(String)) -> Result<(), StoreEr
 /// Advances the counters of UIDs, UIDVALIDITY and MODSEQ after the newest commands were lost. Clients are then told that every
 /// message which they know, but which is missing now, has vanished.
 pub(crate) fn advance_counters(engine: &dyn Engine, backup_age: Duration) -> Result<(), StoreError> {
-    let for_age = backup_age.as_secs().saturating_mul(ADVANCE_PER_SECOND);
-    let advance = COUNTER_ADVANCE + for_age.min(MAX_ADVANCE_FOR_AGE) as u32;
+    let for_age = backup_age.as_secs().saturating_mul(COUNTER_ADVANCE_PER_SECOND);
+    let advance = COUNTER_ADVANCE + for_age.min(MAX_COUNTER_ADVANCE_FOR_BACKUP_AGE) as u32;
     let rebuild = Rebuild {
         engine,
         lost: &|_| {},
@@ -176,7 +176,8 @@ impl<'e> GroupWriter<'e> {
     }
 
     fn put<R: Record>(&mut self, key: Key, row: &R) -> Result<(), StoreError> {
-        self.writes.push((key, Some(encode(row).map_err(impossible)?)));
+        self.writes
+            .push((key, Some(encode(row).map_err(unexpected_error)?)));
         if self.writes.len() < Self::GROUP_RECORDS {
             return Ok(());
         }
@@ -191,7 +192,7 @@ impl<'e> GroupWriter<'e> {
     }
 }
 
-fn advanced(uid_validity: UidValidity) -> UidValidity {
+fn advance_uid_validity(uid_validity: UidValidity) -> UidValidity {
     UidValidity::new(uid_validity.get().saturating_add(COUNTER_ADVANCE))
 }
 
@@ -215,7 +216,7 @@ impl Rebuild<'_> {
     }
 
     fn put<R: Record>(&self, key: &Key, row: &R) -> Result<(), StoreError> {
-        let octets = encode(row).map_err(impossible)?;
+        let octets = encode(row).map_err(unexpected_error)?;
         let writes = vec![(key.clone(), Some(octets))];
         self.engine.write(Group::new(writes, false))
     }
@@ -308,6 +309,6 @@ impl Rebuild<'_> {
 
 /// Converts an error that cannot occur, because the names and records that the rebuild writes are well formed.
 #[expect(clippy::needless_pass_by_value, reason = "it is given to map_err")]
-fn impossible(error: impl ToString) -> StoreError {
+fn unexpected_error(error: impl ToString) -> StoreError {
     StoreError::Unreadable(error.to_string())
 }

@@ -46,8 +46,8 @@ const FULL_DISK_PAUSE: Duration = Duration::from_millis(200);
 
 /// The first byte of an encrypted list of change notifications in the replicated log. An unencrypted list begins with its length
 /// instead, which is never 0.
-const SEALED_CHANGES: u8 = 0;
-const CHANGES_CONTEXT: &[u8] = b"changes";
+const ENCRYPTED_CHANGES_TAG: u8 = 0;
+const CHANGES_ENCRYPTION_CONTEXT: &[u8] = b"changes";
 
 /// The key of the record that says how far this node has applied the replicated log. The record is written together with each
 /// applied group of writes.
@@ -342,14 +342,16 @@ pub(crate) fn encode_changes(changes: &[Committed], sealer: Option<&Sealer>) -> 
     let clear = encode(changes);
     let Some(sealer) = sealer else { return clear };
 
-    let mut sealed = vec![SEALED_CHANGES];
-    sealer.seal(CHANGES_CONTEXT, &clear, &mut sealed);
+    let mut sealed = vec![ENCRYPTED_CHANGES_TAG];
+    sealer.seal(CHANGES_ENCRYPTION_CONTEXT, &clear, &mut sealed);
     sealed.into()
 }
 
 fn decode_changes(encoded: &[u8], sealer: Option<&Sealer>) -> Option<Vec<Committed>> {
     match encoded {
-        [SEALED_CHANGES, sealed @ ..] => postcard::from_bytes(&sealer?.open(CHANGES_CONTEXT, sealed)?).ok(),
+        [ENCRYPTED_CHANGES_TAG, sealed @ ..] => {
+            postcard::from_bytes(&sealer?.open(CHANGES_ENCRYPTION_CONTEXT, sealed)?).ok()
+        }
         clear => postcard::from_bytes(clear).ok(),
     }
 }

@@ -79,7 +79,7 @@ pub fn salvage(from: &Path, to: &Path, report: &dyn Fn(SalvageEvent)) -> Result<
         }
         lost(what);
     };
-    files::read(&layout.store, copy, &unreadable)?;
+    files::read_all_records(&layout.store, copy, &unreadable)?;
 
     let engine = store.engine()?;
     let newest = sequence::decode(engine.get(&sequence::key())?).unwrap_or(0);

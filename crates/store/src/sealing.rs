@@ -41,7 +41,7 @@ use crate::{
 };
 
 /// The first byte of an encrypted record. A plain-text record has its version number there.
-const SEALED_RECORD: u8 = 0x81;
+const ENCRYPTED_RECORD_TAG: u8 = 0x81;
 
 /// Whether a key belongs to a table whose records an encrypted store encrypts. Only the tables listed here stay in plain text, so
 /// a new table is encrypted by default.
@@ -72,7 +72,7 @@ fn is_in_encrypted_table(key: &Key) -> bool {
 
 /// Whether a stored value is an encrypted record with a correct checksum.
 pub(crate) fn is_sealed_record(stored: &[u8]) -> bool {
-    stored.first() == Some(&SEALED_RECORD) && record::has_checksum(stored)
+    stored.first() == Some(&ENCRYPTED_RECORD_TAG) && record::has_checksum(stored)
 }
 
 /// Whether a stored value is in plain text but should be encrypted. A damaged value is left alone, because rewriting it would
@@ -81,7 +81,9 @@ pub(crate) fn needs_encryption(key: &Key, stored: &[u8]) -> bool {
     if CHUNKS.has(key) {
         return chunk::is_unencrypted(stored);
     }
-    is_in_encrypted_table(key) && stored.first() != Some(&SEALED_RECORD) && record::has_checksum(stored)
+    is_in_encrypted_table(key)
+        && stored.first() != Some(&ENCRYPTED_RECORD_TAG)
+        && record::has_checksum(stored)
 }
 
 pub(crate) fn unreadable(error: EncryptionError) -> StoreError {
@@ -106,7 +108,7 @@ pub(crate) fn seal_records(sealer: &Sealer, writes: &mut [Write]) {
         // Allocate exactly the needed size. The storage engine keeps this buffer in its memtable but counts only the used length,
         // so spare capacity would be memory that no limit covers.
         let mut stored = Vec::with_capacity(1 + sealer.id.len() + value.len() + Sealer::ADDED_BYTES + 4);
-        stored.push(SEALED_RECORD);
+        stored.push(ENCRYPTED_RECORD_TAG);
         stored.extend_from_slice(&sealer.id);
         sealer.seal(&authenticated_data(key.space, &key.bytes), value, &mut stored);
 

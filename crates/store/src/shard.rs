@@ -95,7 +95,7 @@ impl ShardLink {
         cached: &CachedValues<'_>,
         load: &dyn Fn(&[Key]) -> Result<(), StoreError>,
     ) {
-        remote::load_for(&self.0, tasks, cached, load);
+        remote::prefetch_records_for_tasks(&self.0, tasks, cached, load);
     }
 
     /// Computes the effect of a task on the records that `values` returns, without changing the store.
@@ -154,7 +154,7 @@ impl ShardLink {
     /// Reloads like [`Self::reload`], but from a snapshot that may leave out shards. The cached state of those shards' tenants
     /// is kept. Blocks.
     pub fn reload_from(&self, take_snapshot: impl FnOnce() -> Box<dyn Snapshot>) -> Result<(), StoreError> {
-        let keys_before = self.0.keyring.copied();
+        let keys_before = self.0.keyring.copy_of_cached_records();
         let view = View::from(take_snapshot());
         self.0.keyring.reload(&view, &keys_before)?;
         self.0.update_key_file();

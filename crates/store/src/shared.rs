@@ -78,7 +78,7 @@ impl Core {
 
     /// Reads an encryption record, such as the marker that encryption is on or a wrapped key, from the keyring's cache.
     pub(crate) fn key_record(&self, key: &Key) -> Result<Option<Bytes>, StoreError> {
-        self.keyring.current(key, &|key| self.engine.get(key))
+        self.keyring.read_key_record(key, &|key| self.engine.get(key))
     }
 
     pub(crate) fn has_subscribers(&self) -> bool {
@@ -120,7 +120,7 @@ impl Core {
     }
 
     /// Queues the deletion of the first `chunks` chunks of a blob. The chunks stay if an applied command refers to the blob.
-    pub(crate) fn discard(&self, tenant: TenantId, id: BlobId, chunks: u32) {
+    pub(crate) fn discard_upload_chunks(&self, tenant: TenantId, id: BlobId, chunks: u32) {
         if chunks > 0 && !self.held.release(tenant, id) {
             let upload = blob::upload(tenant, id);
             let chunks = (0..chunks)

@@ -40,11 +40,11 @@ const HEADROOM_DIVISOR: u64 = 4;
 const MIN_HEADROOM_BYTES: u64 = 256 << 10;
 const MAX_HEADROOM_BYTES: u64 = 64 << 20;
 
-type Probe = Box<dyn Fn() -> io::Result<u64> + Send + Sync>;
+type FreeSpaceProbe = Box<dyn Fn() -> io::Result<u64> + Send + Sync>;
 
 /// Measures the free space of a file system, and manages the reserve file.
 pub(crate) struct SpaceGauge {
-    probe: Probe,
+    probe: FreeSpaceProbe,
     reserve_octets: AtomicU64,
     file_octets: AtomicU64,
     compaction_octets: u64,
@@ -75,7 +75,12 @@ impl SpaceGauge {
         })
     }
 
-    fn with_probe(probe: Probe, dir: &Path, reserve_octets: u64, file_octets: u64) -> io::Result<Self> {
+    fn with_probe(
+        probe: FreeSpaceProbe,
+        dir: &Path,
+        reserve_octets: u64,
+        file_octets: u64,
+    ) -> io::Result<Self> {
         let free = probe()?;
         let gauge = Self {
             probe,
@@ -106,7 +111,7 @@ impl SpaceGauge {
     /// How many bytes a compaction may write before it frees any. It may use all free space except a quarter of the configured
     /// minimum of free space (the reserve).
     pub(crate) fn bytes_available_for_compaction(&self) -> u64 {
-        self.check(self.checked.lock());
+        self.refresh_measurement(self.checked.lock());
         let kept = self.reserve_octets.load(Relaxed) / 4 + self.reserved.load(Relaxed);
         self.free().saturating_sub(kept)
     }
@@ -116,7 +121,7 @@ impl SpaceGauge {
         if let Some(checked) = self.checked.try_lock()
             && checked.elapsed() >= CHECK_INTERVAL
         {
-            self.check(checked);
+            self.refresh_measurement(checked);
         }
         let taken = self.written.load(Relaxed) + self.reserved.load(Relaxed);
         self.free()
@@ -134,20 +139,20 @@ impl SpaceGauge {
         {
             tracing::warn!(%error, "cannot delete the reserve file");
         }
-        self.check(checked);
+        self.refresh_measurement(checked);
     }
 
     pub(crate) fn after_write(&self, octets: u64) {
         if self.written.fetch_add(octets, Relaxed) + octets >= CHECK_INTERVAL_BYTES
             && let Some(checked) = self.checked.try_lock()
         {
-            self.check(checked);
+            self.refresh_measurement(checked);
         }
     }
 
     /// Measures the free space now, and returns it in bytes.
     pub(crate) fn measure(&self) -> u64 {
-        self.check(self.checked.lock());
+        self.refresh_measurement(self.checked.lock());
         self.free()
     }
 
@@ -166,7 +171,7 @@ impl SpaceGauge {
         self.free.load(Relaxed)
     }
 
-    fn check(&self, mut checked: MutexGuard<'_, Instant>) {
+    fn refresh_measurement(&self, mut checked: MutexGuard<'_, Instant>) {
         *checked = Instant::now();
         self.written.store(0, Relaxed);
         match (self.probe)() {

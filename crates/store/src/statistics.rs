@@ -61,12 +61,12 @@ impl Statistics {
         self.syncs += 1;
         self.commands += commands;
         self.sequence = sequence;
-        count(&mut self.group_sizes, commands);
-        count(&mut self.sync_times, took.as_micros() as u64);
+        add_to_histogram(&mut self.group_sizes, commands);
+        add_to_histogram(&mut self.sync_times, took.as_micros() as u64);
     }
 }
 
-fn count(classes: &mut [u64], value: u64) {
+fn add_to_histogram(classes: &mut [u64], value: u64) {
     let class = 64 - value.saturating_sub(1).leading_zeros() as usize;
     let last = classes.len() - 1;
     if let Some(count) = classes.get_mut(class.min(last)) {
@@ -83,7 +83,7 @@ mod tests {
         let mut classes = [0; 5];
         [0, 1, 2, 3, 4, 5, 8, 9, u64::MAX]
             .iter()
-            .for_each(|&value| count(&mut classes, value));
+            .for_each(|&value| add_to_histogram(&mut classes, value));
         assert_eq!(classes, [2, 1, 2, 2, 2]);
     }
 }

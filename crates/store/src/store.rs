@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// The bytes that each command counts towards the queue's size limit, in addition to its records and message data.
-const COMMAND_OCTETS: usize = 1024;
+const COMMAND_OVERHEAD_BYTES: usize = 1024;
 
 /// A data directory with this folder belongs to a member of a cluster.
 pub const CLUSTER_DIR: &str = "cluster";
@@ -70,7 +70,7 @@ impl Store {
             self.inner.core.has_webhooks.store(true, SeqCst);
         }
         proposal.has_events = self.has_events();
-        let octets = COMMAND_OCTETS + proposal.command.payload_octets();
+        let octets = COMMAND_OVERHEAD_BYTES + proposal.command.payload_octets();
         let reply = self.enqueue(Task::Propose(Box::new(proposal)), octets);
         async move { reply.await?.ok_or(ProposeError::Unknown) }
     }
@@ -282,7 +282,7 @@ impl Store {
     pub fn discard_blob(&self, tenant: TenantId, blob: &BlobRef) {
         self.inner
             .core
-            .discard(tenant, blob.id, blob.chunks.saturating_sub(1));
+            .discard_upload_chunks(tenant, blob.id, blob.chunks.saturating_sub(1));
     }
 
     /// Queues the deletion of abandoned uploads: blobs whose process ended before a command accepted them. Returns the number
@@ -360,7 +360,7 @@ impl Store {
             queued,
             queued_octets,
             free_octets: core.gauge.as_ref().map(|gauge| gauge.free()),
-            damaged_records: self.inner.damaged.found(),
+            damaged_records: self.inner.damaged.total_found(),
             compactions: core.engine.compactions(),
             ..core.statistics().clone()
         }

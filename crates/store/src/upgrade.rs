@@ -95,7 +95,8 @@ impl Upgrade<'_> {
             let rows = &mut view.rows(KeyRange::prefix(table.space, prefix));
             self.convert_rows(table, rows, |_, rows| {
                 let rows = rows.into_iter();
-                rows.map(|(key, id, old)| write(key, &convert(id, old))).collect()
+                rows.map(|(key, id, old)| encode_as_write(key, &convert(id, old)))
+                    .collect()
             })?;
         }
         Ok(())
@@ -204,18 +205,18 @@ impl Upgrade<'_> {
                 parsed: old.parsed,
                 summary: None,
             };
-            writes.push(write(key, &message)?);
-            writes.push(write(keys.summary(uid), &summary)?);
+            writes.push(encode_as_write(key, &message)?);
+            writes.push(encode_as_write(keys.summary(uid), &summary)?);
         }
 
         if let Some(state) = state {
-            writes.push(write(keys.state(), &state)?);
+            writes.push(encode_as_write(keys.state(), &state)?);
         }
         if !is_deleted && !keywords.all().is_empty() {
-            writes.push(write(keys.keywords(), &keywords)?);
+            writes.push(encode_as_write(keys.keywords(), &keywords)?);
         }
         if let Some(account) = account {
-            writes.push(write(account_key, &account)?);
+            writes.push(encode_as_write(account_key, &account)?);
         }
         Ok(writes)
     }

@@ -107,25 +107,25 @@ pub fn verify_records(
     };
     match check.run() {
         Ok(()) => Ok(Some(check.summary)),
-        Err(Stop::Requested) => Ok(None),
-        Err(Stop::Store(error)) => Err(error),
+        Err(StopReason::Requested) => Ok(None),
+        Err(StopReason::Store(error)) => Err(error),
     }
 }
 
 /// Why a check ends early.
-enum Stop {
+enum StopReason {
     Requested,
     Store(StoreError),
 }
 
-impl From<StoreError> for Stop {
+impl From<StoreError> for StopReason {
     fn from(error: StoreError) -> Self {
         Self::Store(error)
     }
 }
 
 /// A function that checks one row. Its inner error reports a damaged record, and its outer error ends the check.
-type RowCheck<'f, C> = dyn Fn(&mut C, &Key, &[u8]) -> Result<Result<(), Damaged>, Stop> + 'f;
+type RowCheck<'f, C> = dyn Fn(&mut C, &Key, &[u8]) -> Result<Result<(), Damaged>, StopReason> + 'f;
 
 struct StoreCheck<'c> {
     view: &'c View,
@@ -142,7 +142,7 @@ struct StoreCheck<'c> {
 }
 
 impl StoreCheck<'_> {
-    fn run(&mut self) -> Result<(), Stop> {
+    fn run(&mut self) -> Result<(), StopReason> {
         self.check_directory()?;
         self.check_spool()?;
         self.check_mailboxes()?;
@@ -170,7 +170,7 @@ impl StoreCheck<'_> {
         self.check_blobs()?;
         self.check_objects()?;
         self.check_table(&AUDIT, |check, key, _, id, entry| {
-            check.expect(key, entry.id == id.0, "the entry has another id");
+            check.report_unless(key, entry.id == id.0, "the entry has another id");
             Ok(())
         })?;
 
@@ -189,7 +189,7 @@ impl StoreCheck<'_> {
         self.check_unknown_records()
     }
 
-    fn check_unknown_records(&mut self) -> Result<(), Stop> {
+    fn check_unknown_records(&mut self) -> Result<(), StopReason> {
         for space in Keyspace::with_tables() {
             let mut from = Some(Vec::new());
             while let Some(start) = from
@@ -208,15 +208,15 @@ impl StoreCheck<'_> {
     fn check_table<I: KeyPart, R: Record>(
         &mut self,
         table: &Table<I, R>,
-        check: impl Fn(&mut Self, &Key, TenantId, I, R) -> Result<(), Stop>,
-    ) -> Result<(), Stop> {
+        check: impl Fn(&mut Self, &Key, TenantId, I, R) -> Result<(), StopReason>,
+    ) -> Result<(), StopReason> {
         self.check_rows(table, &|this, key, value| match table.decode(&key.bytes, value) {
             Ok((tenant, id, record)) => check(this, key, tenant, id, record).map(Ok),
             Err(damaged) => Ok(Err(damaged)),
         })
     }
 
-    fn check_rows(&mut self, table: &TableId, check: &RowCheck<'_, Self>) -> Result<(), Stop> {
+    fn check_rows(&mut self, table: &TableId, check: &RowCheck<'_, Self>) -> Result<(), StopReason> {
         self.tables.insert(*table);
         for row in table.rows(self.view)? {
             let (key, value) = row?;
@@ -228,7 +228,7 @@ impl StoreCheck<'_> {
         self.report_progress()
     }
 
-    fn count_record(&mut self) -> Result<(), Stop> {
+    fn count_record(&mut self) -> Result<(), StopReason> {
         self.summary.records += 1;
         if self.summary.records.is_multiple_of(RECORDS_PER_PROGRESS_REPORT) {
             self.report_progress()?;
@@ -236,16 +236,22 @@ impl StoreCheck<'_> {
         Ok(())
     }
 
-    fn report_progress(&mut self) -> Result<(), Stop> {
+    fn report_progress(&mut self) -> Result<(), StopReason> {
         match (self.watch)(&self.summary) {
             ControlFlow::Continue(()) => Ok(()),
-            ControlFlow::Break(()) => Err(Stop::Requested),
+            ControlFlow::Break(()) => Err(StopReason::Requested),
         }
     }
 
     /// Adds the hash of `key` and `content`, multiplied by `times`, to the checksum named `what`. The counter or index entry that
     /// should match subtracts the same amount, so that the checksum ends at 0 in a consistent store.
-    fn add(&mut self, what: &'static str, key: &Key, content: &impl serde::Serialize, times: i128) {
+    fn add_to_checksum(
+        &mut self,
+        what: &'static str,
+        key: &Key,
+        content: &impl serde::Serialize,
+        times: i128,
+    ) {
         let mut octets = key.bytes.clone();
         postcard::to_extend(content, &mut octets).expect_or_default("fields of records can be encoded");
         let hash = blake3::hash(&octets).as_bytes().first_chunk().copied();
@@ -257,22 +263,22 @@ impl StoreCheck<'_> {
     /// Adds the hash of `key`, multiplied by `times`, to the consistency checksum named `what`, which must end at 0. Pass 1 for a
     /// record that refers to `key` or is counted there, and -1 for the record that is stored at `key`, so that the two cancel
     /// out.
-    fn count(&mut self, what: &'static str, key: &Key, times: i128) {
-        self.add(what, key, &(), times);
+    fn count_in_checksum(&mut self, what: &'static str, key: &Key, times: i128) {
+        self.add_to_checksum(what, key, &(), times);
     }
 
     /// Subtracts the hash of `key` from the checksum named `what`, as often as the counter `stored` says. If that counter is
     /// right, this cancels what the counted records have added.
     fn subtract_stored(&mut self, what: &'static str, key: &Key, stored: impl Into<i128>) {
-        self.count(what, key, -stored.into());
+        self.count_in_checksum(what, key, -stored.into());
     }
 
     fn add_usage(&mut self, what: &'static str, key: &Key, usage: Usage, times: i128) {
-        self.add(what, key, &"octets", i128::from(usage.octets) * times);
-        self.add(what, key, &"messages", i128::from(usage.messages) * times);
+        self.add_to_checksum(what, key, &"octets", i128::from(usage.octets) * times);
+        self.add_to_checksum(what, key, &"messages", i128::from(usage.messages) * times);
     }
 
-    fn expect(&mut self, key: &Key, holds: bool, problem: &str) {
+    fn report_unless(&mut self, key: &Key, holds: bool, problem: &str) {
         if !holds {
             self.report(Some(key), problem.to_owned(), false);
         }

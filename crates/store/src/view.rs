@@ -177,7 +177,7 @@ impl View {
     /// Checks that the encryption key for reading and writing message data is available. Once this check has passed, it keeps
     /// passing even if the master key is gone.
     pub fn check_unlocked(&self) -> Result<(), EncryptionError> {
-        let records = |key: &Key| self.keyring.current(key, &|key| self.get(key));
+        let records = |key: &Key| self.keyring.read_key_record(key, &|key| self.get(key));
         if self.keyring.is_unlocked() || !is_encrypted(&records)? {
             return Ok(());
         }
@@ -227,7 +227,7 @@ impl DamagedRecords {
         }
     }
 
-    pub(crate) fn found(&self) -> u64 {
+    pub(crate) fn total_found(&self) -> u64 {
         self.found.load(Relaxed)
     }
 }

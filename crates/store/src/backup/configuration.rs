@@ -5,7 +5,7 @@
 
 use std::{fs, io::ErrorKind, path::Path};
 
-use super::{BackupError, Manifest, entries};
+use super::{BackupError, Manifest, list_directory};
 use crate::disk;
 
 const CONFIGURATION_FOLDER: &str = "configuration";
@@ -80,8 +80,8 @@ impl BackupConfiguration {
 }
 
 /// Deletes the configurations of all backups except those in `kept`.
-pub(super) fn prune(dir: &Path, kept: &[Manifest]) -> Result<(), BackupError> {
-    let folders = match entries(&dir.join(CONFIGURATION_FOLDER)) {
+pub(super) fn delete_all_except(dir: &Path, kept: &[Manifest]) -> Result<(), BackupError> {
+    let folders = match list_directory(&dir.join(CONFIGURATION_FOLDER)) {
         Err(BackupError::Io { why, .. }) if why.kind() == ErrorKind::NotFound => return Ok(()),
         folders => folders?,
     };

@@ -17,7 +17,7 @@ use std::{
 use message::time::Timestamp;
 
 use super::{
-    BackupError, Manifest, entries,
+    BackupError, Manifest, list_directory,
     restore::{NOT_EMPTY, create_unfinished, remove_unfinished},
 };
 use crate::{disk, layout::Layout, options::Options, store::Store};
@@ -123,7 +123,7 @@ fn require_no_store(data: &Layout, staged: &Layout) -> Result<(), BackupError> {
 
 /// The entries of the data directory, except those that even an empty data directory may have, such as `lost+found`.
 fn significant_entries(data: &Layout) -> Result<Vec<PathBuf>, BackupError> {
-    let mut paths = entries(&data.dir)?;
+    let mut paths = list_directory(&data.dir)?;
     paths.retain(|path| {
         !["lock", "lost+found", SCRATCH_FOLDER]
             .iter()
@@ -155,7 +155,7 @@ fn remove_interrupted_restore(data: &Layout) -> Result<(), BackupError> {
 /// Moves the files of the restored store from its temporary folder into the data directory, durably and one by one. The file
 /// `mark` goes first and the file `format` last, so that no server opens a partly moved store.
 fn move_into_data_directory(staged: &Layout, data: &Layout) -> Result<(), BackupError> {
-    let mut paths = entries(&staged.dir)?;
+    let mut paths = list_directory(&staged.dir)?;
     paths.retain(|path| *path != staged.lock);
     paths.sort_by_key(|path| (*path != staged.mark, *path == staged.format));
 

@@ -19,7 +19,7 @@ use message::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{BackupError, BackupName, BackupOrder, BackupTime, END_OF_TIME, Manifest, entries};
+use super::{BackupError, BackupName, BackupOrder, BackupTime, END_OF_TIME, Manifest, list_directory};
 use crate::{
     blob::{BlobError, Bucket, Keyring, key_records, keyring::KeyRecords, locate},
     disk,
@@ -58,7 +58,7 @@ struct KeyFile {
 }
 
 /// Saves the store's encryption keys, still wrapped (encrypted), in a file beside a backup, and returns the path of that file.
-pub(super) fn save(
+pub(super) fn save_key_file(
     view: &View,
     dir: &Path,
     backup: &Manifest,
@@ -71,19 +71,20 @@ pub(super) fn save(
     let folder = dir.join("keys");
     let path = folder.join(backup.name());
     disk::create_dir_all(&folder, 0o700).map_err(BackupError::io(&folder))?;
-    write(&path, &saved).map(|()| path)
+    write_key_file(&path, &saved).map(|()| path)
 }
 
 /// Tests the encryption keys that a backup has saved: reads them back, decrypts them with the master key, and uses them to
 /// decrypt one message of each tenant. The keys of older backups may be deleted only after this test.
-pub(super) fn prove(
+pub(super) fn test_saved_keys(
     view: &View,
     bucket: Option<&dyn Bucket>,
     path: &Path,
     samples: &BTreeMap<TenantId, BlobId>,
 ) -> Result<SavedKeys, BackupError> {
-    let saved = read(path)?.ok_or_else(|| BackupError::unusable(path, "the saved keys are damaged"))?;
-    let keyring = view.keyring.fresh();
+    let saved =
+        read_key_file(path)?.ok_or_else(|| BackupError::unusable(path, "the saved keys are damaged"))?;
+    let keyring = view.keyring.with_empty_cache();
     let records = |key: &Key| Ok::<_, StoreError>(saved.records.get(key).cloned());
     decrypt_samples(view, bucket, &keyring, &records, samples).map_err(BackupError::Unproven)?;
     Ok(saved)
@@ -98,7 +99,7 @@ fn decrypt_samples(
     records: KeyRecords<'_>,
     samples: &BTreeMap<TenantId, BlobId>,
 ) -> Result<(), BlobError> {
-    keyring.check(records)?;
+    keyring.check_master_key(records)?;
 
     for (&tenant, &id) in samples {
         let stored = locate(view, (tenant, id, 0)).and_then(|found| found.read(bucket, 0, |_| true));
@@ -114,10 +115,14 @@ fn decrypt_samples(
 
 /// Deletes the encryption keys that backups saved more than [`KEY_FILE_RETENTION`] ago. `saved` has the keys of the newest
 /// backup.
-pub(super) fn delete_old(dir: &Path, saved: &SavedKeys, time: BackupTime) -> Result<(), BackupError> {
-    let mut files = read_all(dir, saved.mark.as_ref())?;
+pub(super) fn delete_expired_keys(
+    dir: &Path,
+    saved: &SavedKeys,
+    time: BackupTime,
+) -> Result<(), BackupError> {
+    let mut files = read_key_files_of_store(dir, saved.mark.as_ref())?;
     let order = BackupOrder::read(dir, time.latest)?;
-    let places = order.places(files.iter().map(|file| file.backup).collect());
+    let places = order.creation_positions(files.iter().map(|file| file.backup).collect());
     files.sort_by_key(|file| places.get(&file.backup).copied());
 
     let dates: Vec<_> = files.iter().map(|file| file.keys.at).collect();
@@ -135,7 +140,7 @@ pub(super) fn delete_old(dir: &Path, saved: &SavedKeys, time: BackupTime) -> Res
             .retain(|key, value| !is_root_key_record(key) && is_replaced(key, value));
         match keys.records.len() {
             0 => fs::remove_file(&old).map_err(BackupError::io(&old))?,
-            left if left < before => write(&old, &keys)?,
+            left if left < before => write_key_file(&old, &keys)?,
             _ => {}
         }
     }
@@ -162,15 +167,15 @@ fn count_expired_key_files(dates: &[Timestamp], time: BackupTime) -> usize {
 /// Reads the saved encryption keys that a restored store needs. The tenants' keys come from the file saved with the backup, or
 /// else from the next later file. The root key, which encrypts the tenants' keys, comes from the newest file, so that the newest
 /// master key and recovery key can decrypt it.
-pub(super) fn restore(
+pub(super) fn read_keys_for_restore(
     dir: &Path,
     backup: &Manifest,
     mark: Option<&Bytes>,
 ) -> Result<BTreeMap<Key, Bytes>, BackupError> {
-    let mut files = read_all(dir, mark)?;
+    let mut files = read_key_files_of_store(dir, mark)?;
     let mut names: BTreeSet<_> = files.iter().map(|file| file.backup).collect();
     names.insert(BackupName::of(backup));
-    let places = BackupOrder::read(dir, END_OF_TIME)?.places(names);
+    let places = BackupOrder::read(dir, END_OF_TIME)?.creation_positions(names);
     files.retain(|file| places.get(&file.backup) >= places.get(&BackupName::of(backup)));
     files.sort_by_key(|file| places.get(&file.backup).copied());
 
@@ -204,22 +209,22 @@ fn is_root_key_record(key: &Key) -> bool {
 
 /// Reads all intact files of saved encryption keys that belong to one store. The store is identified by `mark`, its record of
 /// when encryption was turned on.
-fn read_all(dir: &Path, mark: Option<&Bytes>) -> Result<Vec<KeyFile>, BackupError> {
+fn read_key_files_of_store(dir: &Path, mark: Option<&Bytes>) -> Result<Vec<KeyFile>, BackupError> {
     let folder = dir.join("keys");
     if !folder.exists() {
         return Ok(Vec::new());
     }
 
     let mut files = Vec::new();
-    for path in entries(&folder)? {
-        let Some(keys) = read(&path)?.filter(|keys| keys.mark.as_ref() == mark) else {
+    for path in list_directory(&folder)? {
+        let Some(keys) = read_key_file(&path)?.filter(|keys| keys.mark.as_ref() == mark) else {
             continue;
         };
         // A file of saved encryption keys is named after its backup. If somebody has renamed the file, the date inside the file
         // decides where the file belongs in the order of backups.
         let named = path
             .file_name()
-            .and_then(|name| BackupName::in_file_name(name.to_str()?));
+            .and_then(|name| BackupName::parse_from_file_name(name.to_str()?));
         let backup = named.unwrap_or(BackupName {
             at: keys.at,
             sequence: 0,
@@ -229,12 +234,12 @@ fn read_all(dir: &Path, mark: Option<&Bytes>) -> Result<Vec<KeyFile>, BackupErro
     Ok(files)
 }
 
-fn write(path: &Path, keys: &SavedKeys) -> Result<(), BackupError> {
+fn write_key_file(path: &Path, keys: &SavedKeys) -> Result<(), BackupError> {
     let octets = record::encode(keys).map_err(|error| BackupError::unusable(path, error.to_string()))?;
     disk::write_file(path, 0o600, &octets).map_err(BackupError::io(path))
 }
 
-fn read(path: &Path) -> Result<Option<SavedKeys>, BackupError> {
+fn read_key_file(path: &Path) -> Result<Option<SavedKeys>, BackupError> {
     Ok(record::decode(&fs::read(path).map_err(BackupError::io(path))?).ok())
 }
 

@@ -36,7 +36,7 @@ pub(super) fn download(
     let mut values = Vec::new();
     let is_unread = |(key, value): &&mut (Key, Option<Bytes>)| OBJECTS.has(key) && value.is_none();
     for (key, value) in records.iter_mut().filter(is_unread) {
-        objects.push(Damaged::check(key, &view.get(key)?.unwrap_or_default()).map_err(unreadable)?);
+        objects.push(Damaged::check(key, &view.get(key)?.unwrap_or_default()).map_err(unreadable_error)?);
         values.push(value);
     }
 
@@ -83,7 +83,7 @@ impl<'b> ObjectRestorer<'b> {
         };
 
         let value = value.unwrap_or_default();
-        let content: ObjectContent = Damaged::check(&key, &value).map_err(unreadable)?;
+        let content: ObjectContent = Damaged::check(&key, &value).map_err(unreadable_error)?;
         let Some(target) = self.target else {
             let keys = (first..content.blob.chunks).map(|number| blob::chunk(tenant, id, number));
             return Ok(keys.zip(content.chunks.into_iter().map(Some)).collect());
@@ -99,7 +99,7 @@ impl<'b> ObjectRestorer<'b> {
             upload: (target.new_id)(),
         };
         let object = LoadedObject::new(name, content.blob, value);
-        let written = write(key, object.record())?;
+        let written = encode_as_write(key, object.record())?;
         self.usage = self.usage.plus(object.record());
         self.waiting.push(object);
         if self.waiting.len() == OBJECTS_AT_ONCE {
@@ -117,18 +117,18 @@ impl<'b> ObjectRestorer<'b> {
     }
 
     /// Returns the write that stores the number and total size of the restored S3 objects; `None` if there are no objects.
-    pub(super) fn usage(&self) -> Result<Option<Write>, StoreError> {
+    pub(super) fn bucket_usage_write(&self) -> Result<Option<Write>, StoreError> {
         if self.usage.objects == 0 {
             return Ok(None);
         }
-        write(bucket::usage_key(), &self.usage).map(Some)
+        encode_as_write(bucket::usage_key(), &self.usage).map(Some)
     }
 }
 
-fn write(key: Key, row: &impl Record) -> Result<Write, StoreError> {
-    Ok((key, Some(record::encode(row).map_err(unreadable)?)))
+fn encode_as_write(key: Key, row: &impl Record) -> Result<Write, StoreError> {
+    Ok((key, Some(record::encode(row).map_err(unreadable_error)?)))
 }
 
-fn unreadable(error: impl std::error::Error) -> StoreError {
+fn unreadable_error(error: impl std::error::Error) -> StoreError {
     StoreError::Unreadable(error.to_string())
 }

@@ -27,7 +27,7 @@ const ORDER_FILE: &str = "order";
 
 /// How many of the latest backup names the file `order` keeps even after those backups are deleted, because a copy of the backup
 /// directory may still have them.
-const REMEMBERED_NAMES: usize = 1000;
+const MAX_REMEMBERED_BACKUP_NAMES: usize = 1000;
 
 /// The latest possible timestamp. It is used as the current time where no clock is available, so that no backup counts as dated
 /// in the future.
@@ -50,7 +50,7 @@ impl BackupName {
 
     /// Parses the name of a backup from a file name. Also accepts the names of unfinished files: `NAME.new`, or rsync's
     /// `.NAME.XXXXXX`.
-    pub(super) fn in_file_name(file: &str) -> Option<Self> {
+    pub(super) fn parse_from_file_name(file: &str) -> Option<Self> {
         let name = file.trim_start_matches('.').split('.').next()?;
         let (millis, sequence) = name.split_once('-')?;
         Some(Self {
@@ -132,24 +132,24 @@ impl BackupOrder {
 
     /// Sorts backups, the oldest first. Blocks.
     pub fn sort(&self, backups: &mut [Manifest]) {
-        let places = self.places(backups.iter().map(BackupName::of).collect());
+        let places = self.creation_positions(backups.iter().map(BackupName::of).collect());
         backups.sort_by_key(|backup| places.get(&BackupName::of(backup)).copied());
     }
 
     /// Maps each of these backup names to its position in the order of creation. A later backup has a higher position.
-    pub(super) fn places(&self, names: BTreeSet<BackupName>) -> BTreeMap<BackupName, usize> {
-        self.arrange(names).into_iter().zip(0..).collect()
+    pub(super) fn creation_positions(&self, names: BTreeSet<BackupName>) -> BTreeMap<BackupName, usize> {
+        self.order_oldest_first(names).into_iter().zip(0..).collect()
     }
 
     /// Durably adds `backup` to the file `order` as the newest backup. The caller must hold the lock of the backup directory.
     pub(super) fn record_newest(&self, backup: &Manifest) -> Result<(), BackupError> {
         let newest = BackupName::of(backup);
         let present = traces::names_with_files(&self.dir)?;
-        let mut names = self.arrange(present.clone());
+        let mut names = self.order_oldest_first(present.clone());
         names.retain(|name| *name != newest);
         names.push(newest);
 
-        let remembered = names.split_off(names.len().saturating_sub(REMEMBERED_NAMES));
+        let remembered = names.split_off(names.len().saturating_sub(MAX_REMEMBERED_BACKUP_NAMES));
         names.retain(|name| present.contains(name));
         names.extend(remembered);
 
@@ -160,7 +160,7 @@ impl BackupOrder {
     }
 
     /// Merges the backup names in `names` with those in the file `order` into one list, the oldest backup first.
-    fn arrange(&self, mut names: BTreeSet<BackupName>) -> Vec<BackupName> {
+    fn order_oldest_first(&self, mut names: BTreeSet<BackupName>) -> Vec<BackupName> {
         for name in &self.recorded {
             names.remove(name);
         }
@@ -230,7 +230,7 @@ mod tests {
         let mut order = BackupOrder::unrecorded(dir.path(), Timestamp::from_secs(100));
         order.recorded = recorded.iter().map(name).collect();
 
-        let arranged = order.arrange(unrecorded.iter().map(name).collect());
+        let arranged = order.order_oldest_first(unrecorded.iter().map(name).collect());
         arranged.iter().map(|name| name.sequence).collect()
     }
 

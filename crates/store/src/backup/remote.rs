@@ -7,7 +7,7 @@ use bytes::Bytes;
 use message::time::Timestamp;
 
 use super::{
-    BackupDir, BackupError, BackupProgress, RestoreBucket, Restored, find,
+    BackupDir, BackupError, BackupProgress, RestoreBucket, Restored, find_intact_backup,
     restore::{read_records, require_empty},
 };
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// A restore commits a transaction whenever it has collected this many bytes.
-const GROUP_BYTES: usize = 1 << 20;
+const BYTES_PER_TRANSACTION: usize = 1 << 20;
 
 /// The advice that is shown for a backup whose format is too old to be restored into a database.
 pub const CONVERT_FIRST: &str =
@@ -59,7 +59,7 @@ pub fn begin_remote_restore(
     mut watch: impl FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Restored, BackupError> {
     let backups = BackupDir::open_to_read(dir)?;
-    let manifest = find(dir, name)?;
+    let manifest = find_intact_backup(dir, name)?;
     if current_equivalent_format(manifest.format).is_none() {
         return Err(BackupError::unusable(dir, CONVERT_FIRST));
     }
@@ -83,7 +83,7 @@ pub fn begin_remote_restore(
     let mut write = |(key, value): Write| {
         bytes += write_size_bytes((&key, &value));
         writes.push((key, value));
-        if bytes < GROUP_BYTES {
+        if bytes < BYTES_PER_TRANSACTION {
             return Ok(());
         }
         bytes = 0;
@@ -101,7 +101,7 @@ pub fn begin_remote_restore(
     engine.write(Group::new(writes, false))?;
     advance_counters(engine, now().since(manifest.at))?;
 
-    engine.write(Group::new(vec![sequence::write(manifest.sequence)], true))?;
+    engine.write(Group::new(vec![sequence::build_write(manifest.sequence)], true))?;
     Ok(Restored { manifest, progress })
 }
 

@@ -8,8 +8,8 @@ use std::{
 };
 
 use super::{
-    BackupConfiguration, BackupContent, BackupDir, BackupError, BackupProgress, Manifest, content_of, find,
-    keys,
+    BackupConfiguration, BackupContent, BackupDir, BackupError, BackupProgress, Manifest, content_of,
+    find_intact_backup, keys,
     objects::{ObjectRestorer, RestoreBucket},
     require_intact_order, segment,
 };
@@ -110,7 +110,7 @@ fn restore_wanted(
     watch: &mut dyn FnMut(&BackupProgress) -> ControlFlow<()>,
 ) -> Result<Restored, BackupError> {
     let backups = BackupDir::open_to_read(dir)?;
-    let manifest = find(dir, name)?;
+    let manifest = find_intact_backup(dir, name)?;
     if manifest.format != FORMAT_3 && current_equivalent_format(manifest.format).is_none() {
         return Err(BackupError::Open(OpenError::Format {
             path: dir.to_owned(),
@@ -151,7 +151,7 @@ pub(super) fn read_records(
     };
 
     for part in &manifest.parts {
-        segment::read(&backups.segment(&part.name), part, |record| {
+        segment::read(&backups.segment_path(&part.name), part, |record| {
             progress.records += 1;
             if record.0 == mark_key {
                 found_mark.clone_from(&record.1);
@@ -186,11 +186,11 @@ pub(super) fn read_records(
         current_equivalent_format(manifest.format),
         Some(ENCRYPTED_FORMAT | SEALED_FORMAT)
     ) {
-        for (key, value) in keys::restore(dir, manifest, found_mark.as_ref())? {
+        for (key, value) in keys::read_keys_for_restore(dir, manifest, found_mark.as_ref())? {
             write((key, Some(value)))?;
         }
     }
-    if let Some(usage) = objects.usage()? {
+    if let Some(usage) = objects.bucket_usage_write()? {
         write(usage)?;
     }
     Ok(progress)
@@ -264,7 +264,7 @@ pub(crate) struct NewStore {
 }
 
 /// The temporary directory, beside the data directory `data`, in which a new store is written.
-pub(super) fn unfinished(data: &Path) -> Layout {
+pub(super) fn temporary_directory_beside(data: &Path) -> Layout {
     // Drop a trailing slash, or the temporary directory would be inside the data directory.
     let mut name = data.components().as_path().as_os_str().to_owned();
     name.push(".unfinished");
@@ -276,7 +276,7 @@ pub(super) fn create_unfinished(data: &Path) -> Result<(Layout, Lock), BackupErr
     require_empty(data)?;
     remove_unfinished(data)?;
 
-    let layout = unfinished(data);
+    let layout = temporary_directory_beside(data);
     require_empty(&layout.dir)?;
     disk::create_dir_all(&layout.dir, 0o700).map_err(BackupError::io(&layout.dir))?;
     let lock = layout.lock()?;
@@ -285,7 +285,7 @@ pub(super) fn create_unfinished(data: &Path) -> Result<(Layout, Lock), BackupErr
 
 /// Deletes the temporary directory that an interrupted run has left. Fails if another process is still writing to it.
 pub(super) fn remove_unfinished(data: &Path) -> Result<(), BackupError> {
-    let layout = unfinished(data);
+    let layout = temporary_directory_beside(data);
     if layout.lock.is_file() {
         drop(layout.lock()?);
         fs::remove_dir_all(&layout.dir).map_err(BackupError::io(&layout.dir))?;
@@ -333,7 +333,7 @@ impl NewStore {
 
     /// Makes the store durable, and renames its temporary directory to the data directory.
     pub(crate) fn finish(mut self, sequence: u64, format: u32) -> Result<(), BackupError> {
-        self.writes.push(sequence::write(sequence));
+        self.writes.push(sequence::build_write(sequence));
         // One sync at the end makes all writes durable, because the engine syncs each journal file before it begins the next one.
         self.engine.write(Group::new(self.writes, true))?;
         let is_sealed = self.engine.get(&sealed_marker_key())?.is_some();

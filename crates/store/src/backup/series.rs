@@ -8,7 +8,9 @@ use std::{fs, path::Path};
 
 use bytes::Bytes;
 
-use super::{BackupDir, BackupError, BackupName, Manifest, delete, list_undamaged, segment, segment_path};
+use super::{
+    BackupDir, BackupError, BackupName, Manifest, delete_backups, list_undamaged, segment, segment_path,
+};
 use crate::{key::directory::decoy_key, record, store::Store, view::View};
 
 /// The result of [`Store::prune_backups`].
@@ -58,7 +60,7 @@ impl Store {
         kept.extend(own.split_off(deleted));
         Ok(Pruned {
             deleted,
-            freed: delete(&target, &own, &kept)?,
+            freed: delete_backups(&target, &own, &kept)?,
             foreign,
         })
     }

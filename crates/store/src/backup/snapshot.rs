@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     BackupError, MIN_FREE_DISK_BYTES, NewStore,
-    restore::{CACHE_OCTETS, unfinished},
+    restore::{CACHE_OCTETS, temporary_directory_beside},
     segment::{read_record, write_record},
 };
 use crate::{
@@ -91,7 +91,7 @@ pub struct SnapshotSegment {
 
 impl SnapshotSegment {
     /// Reads the first records in a range of keys, until they fill one segment of the store's copy; `None` if the range is empty.
-    fn read(view: &View, range: KeyRange) -> Result<Option<Self>, StoreError> {
+    fn read_first_in_range(view: &View, range: KeyRange) -> Result<Option<Self>, StoreError> {
         let space = range.space;
 
         // fjall panics on some damaged files, so the panic is caught and reported as damage.
@@ -173,7 +173,7 @@ impl Iterator for SnapshotSegments {
     fn next(&mut self) -> Option<Self::Item> {
         loop {
             let range = self.ranges.pop()?;
-            if let Some(read) = SnapshotSegment::read(&self.view, range.clone()).transpose() {
+            if let Some(read) = SnapshotSegment::read_first_in_range(&self.view, range.clone()).transpose() {
                 return Some(read.inspect(|segment| self.ranges.push(range.after(Some(&segment.name.last)))));
             }
         }
@@ -205,7 +205,7 @@ impl StoreReplacement {
 
     /// Deletes a new store that is not complete. Its [`SnapshotBuilder`] must have been dropped.
     pub fn discard_unfinished(&self) -> Result<(), BackupError> {
-        let dir = unfinished(&self.layout.snapshot).dir;
+        let dir = temporary_directory_beside(&self.layout.snapshot).dir;
         disk::remove_dir_all(&dir).map_err(BackupError::io(&dir))
     }
 
@@ -224,7 +224,7 @@ impl StoreReplacement {
         self.discard_unfinished()?;
         let new = NewStore::begin(&layout.snapshot)?;
         Ok(SnapshotBuilder {
-            old: open_old(&layout.store),
+            old: open_old_store(&layout.store),
             new,
             header,
             layout,
@@ -259,7 +259,7 @@ impl StoreReplacement {
     }
 }
 
-fn open_old(dir: &Path) -> Option<FjallEngine> {
+fn open_old_store(dir: &Path) -> Option<FjallEngine> {
     if !dir.exists() {
         return None;
     }
@@ -286,11 +286,13 @@ impl SnapshotBuilder {
     pub fn reuse(&mut self, name: &SegmentName) -> Result<bool, BackupError> {
         let Some(old) = &self.old else { return Ok(false) };
         let range = KeyRange::all(name.first.space).starting(name.first.bytes.clone());
-        match SnapshotSegment::read(
+        match SnapshotSegment::read_first_in_range(
             &old.snapshot().into(),
             range.before(next_possible_key(&name.last)),
         ) {
-            Ok(Some(own)) if own.name.hash == name.hash => self.write(&own.octets).map(|()| true),
+            Ok(Some(own)) if own.name.hash == name.hash => {
+                self.write_encoded_records(&own.octets).map(|()| true)
+            }
             Ok(_) | Err(_) => Ok(false),
         }
     }
@@ -299,7 +301,7 @@ impl SnapshotBuilder {
     /// writes its records to the new store.
     pub fn add(&mut self, name: &SegmentName, compressed: &[u8]) -> Result<(), BackupError> {
         match zstd::bulk::decompress(compressed, MAX_SEGMENT_OCTETS) {
-            Ok(octets) if blake3::hash(&octets) == name.hash => self.write(&octets),
+            Ok(octets) if blake3::hash(&octets) == name.hash => self.write_encoded_records(&octets),
             Ok(_) | Err(_) => {
                 let reason = format!("the segment at {} arrived damaged", name.first);
                 Err(BackupError::unusable(&self.layout.snapshot, reason))
@@ -307,7 +309,7 @@ impl SnapshotBuilder {
         }
     }
 
-    fn write(&mut self, mut octets: &[u8]) -> Result<(), BackupError> {
+    fn write_encoded_records(&mut self, mut octets: &[u8]) -> Result<(), BackupError> {
         let failed = |error| BackupError::io(&self.layout.dir)(error);
         let stat = rustix::fs::statvfs(&self.layout.dir).map_err(|error| failed(error.into()))?;
         if stat.f_bavail.saturating_mul(stat.f_frsize) < MIN_FREE_DISK_BYTES {

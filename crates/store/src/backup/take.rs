@@ -158,7 +158,7 @@ fn take_with_configuration(
         at: time.shown,
         ..Manifest::default()
     };
-    let mut backup = Backup {
+    let mut backup = BackupInProgress {
         target: BackupDir::create(dir, BackupContent::Everything)?,
         view,
         bucket,
@@ -188,15 +188,15 @@ fn take_with_configuration(
         configuration.save(dir, &backup.manifest)?;
     }
 
-    let saved = is_encrypted.then(|| keys::save(view, dir, &backup.manifest, time.latest));
+    let saved = is_encrypted.then(|| keys::save_key_file(view, dir, &backup.manifest, time.latest));
     let saved = saved.transpose()?;
-    let path = backup.target.manifest(&backup.manifest.name());
+    let path = backup.target.manifest_path(&backup.manifest.name());
     disk::write_file(&path, 0o600, &octets).map_err(BackupError::io(&path))?;
 
     // Delete the expired encryption keys of older backups only after a test has shown that the newly saved keys work.
     if let Some((path, samples)) = saved.as_ref().zip(backup.newest_blobs) {
-        let proven = keys::prove(view, bucket, path, &samples)?;
-        keys::delete_old(dir, &proven, time)?;
+        let proven = keys::test_saved_keys(view, bucket, path, &samples)?;
+        keys::delete_expired_keys(dir, &proven, time)?;
     }
     Ok(Taken {
         keys: saved,
@@ -205,7 +205,7 @@ fn take_with_configuration(
     })
 }
 
-struct Backup<'b, W> {
+struct BackupInProgress<'b, W> {
     target: BackupDir,
     view: &'b View,
     bucket: Option<&'b dyn Bucket>,
@@ -222,7 +222,7 @@ struct Backup<'b, W> {
     newest_blobs: Option<BTreeMap<TenantId, BlobId>>,
 }
 
-impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
+impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> BackupInProgress<'_, W> {
     fn add_keyspace(&mut self, space: Keyspace) -> Result<(), BackupError> {
         let mut rest = self.view.keys(KeyRange::all(space));
         loop {
@@ -268,7 +268,7 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         let (average_length, value) = match &key {
             key if CHUNKS.has(key) => (AVERAGE_CHUNKS_PER_SEGMENT, None),
             key if has_objects && OBJECTS.has(key) => (AVERAGE_OBJECTS_PER_SEGMENT, None),
-            key => (AVERAGE_RECORDS_PER_SEGMENT, Some(self.read(key)?)),
+            key => (AVERAGE_RECORDS_PER_SEGMENT, Some(self.read_stored_value(key)?)),
         };
 
         if let Some(newest) = self.newest_blobs.as_mut().filter(|_| BLOBS.has(&key))
@@ -309,7 +309,7 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         }
 
         let name = hasher.finalize().to_hex().to_string();
-        let path = self.target.segment(&name);
+        let path = self.target.segment_path(&name);
         let part = match segment::read_size_and_checksum(&path, &name).map_err(BackupError::io(&path))? {
             Some(part) => {
                 self.progress.known += 1;
@@ -333,8 +333,8 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
         tenants.dedup();
 
         for tenant in tenants {
-            hasher.update(&self.read(&WRAPPED_KEYS.named(tenant, ONLY))?);
-            hasher.update(&self.read(&all_encrypted_marker_key())?);
+            hasher.update(&self.read_stored_value(&WRAPPED_KEYS.named(tenant, ONLY))?);
+            hasher.update(&self.read_stored_value(&all_encrypted_marker_key())?);
         }
         Ok(())
     }
@@ -355,7 +355,7 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
 
             let values = records
                 .iter_mut()
-                .map(|(key, value)| value.take().map_or_else(|| self.read(key), Ok));
+                .map(|(key, value)| value.take().map_or_else(|| self.read_stored_value(key), Ok));
             let values: Vec<_> = values.collect::<Result<_, _>>()?;
             self.target
                 .require_space(values.iter().map(|value| value.len() as u64).sum())?;
@@ -371,7 +371,7 @@ impl<W: FnMut(&BackupProgress) -> ControlFlow<()>> Backup<'_, W> {
     }
 
     /// Reads the value of a key in its stored form. The error for a damaged value tells the administrator what to do.
-    fn read(&self, key: &Key) -> Result<Bytes, BackupError> {
+    fn read_stored_value(&self, key: &Key) -> Result<Bytes, BackupError> {
         let value = self.view.stored(key).map_err(|error| match error {
             StoreError::Unreadable(why) => StoreError::Unreadable(format!(
                 "{key} ({why}); earlier backups are intact. `check store` shows what is damaged, `salvage` copies the rest \

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt, path::Path};
 
 use message::time::Timestamp;
 
-use super::{BackupError, BackupName, BackupOrder, END_OF_TIME, Manifest, entries, list};
+use super::{BackupError, BackupName, BackupOrder, END_OF_TIME, Manifest, list, list_directory};
 
 /// The folders in which each backup may have a file or folder with its name.
 const PER_BACKUP_FOLDERS: [&str; 3] = ["manifests", "configuration", "keys"];
@@ -38,7 +38,7 @@ impl MissingBackup {
 
         let mut names = names_with_files(dir)?;
         names.insert(BackupName::of(newest));
-        let places = BackupOrder::read(dir, now)?.places(names.clone());
+        let places = BackupOrder::read(dir, now)?.creation_positions(names.clone());
         for backup in &intact {
             names.remove(&BackupName::of(backup));
         }
@@ -88,7 +88,11 @@ pub(super) fn names_with_files(dir: &Path) -> Result<BTreeSet<BackupName>, Backu
     let mut names = BTreeSet::new();
     for folder in PER_BACKUP_FOLDERS {
         let files = file_names(&dir.join(folder))?;
-        names.extend(files.iter().filter_map(|file| BackupName::in_file_name(file)));
+        names.extend(
+            files
+                .iter()
+                .filter_map(|file| BackupName::parse_from_file_name(file)),
+        );
     }
     Ok(names)
 }
@@ -99,7 +103,7 @@ fn file_names(folder: &Path) -> Result<Vec<String>, BackupError> {
         return Ok(Vec::new());
     }
 
-    let paths = entries(folder)?;
+    let paths = list_directory(folder)?;
     let names = paths.iter().filter_map(|path| path.file_name()?.to_str());
     Ok(names.map(str::to_owned).collect())
 }

@@ -4,7 +4,7 @@
 //! their decoded bytes map one to one, so a chunk is restored exactly, and this module need not know MIME. Everything outside
 //! the runs is *text*. The stored form has three parts:
 //!
-//! [`Layout`] in postcard encoding · the text · the decoded bytes of all runs
+//! [`PackedChunkLayout`] in postcard encoding · the text · the decoded bytes of all runs
 //!
 //! The text and the decoded bytes may each be compressed. No flag says so: a part is compressed exactly if it is shorter than
 //! the length that follows from the runs.
@@ -40,13 +40,13 @@ static BASE64: LazyLock<base64::engine::GeneralPurpose> =
     LazyLock::new(|| base64::engine::general_purpose::STANDARD_NO_PAD);
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Layout {
-    runs: Vec<Run>,
+struct PackedChunkLayout {
+    runs: Vec<Base64Run>,
     stored_text_bytes: usize,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct Run {
+struct Base64Run {
     /// The number of bytes of other text between the previous run of base64 lines and this run.
     text_before: usize,
     /// The number of base64 characters in each line, without the line end.
@@ -70,7 +70,7 @@ impl LineEnd {
     }
 }
 
-impl Run {
+impl Base64Run {
     const fn line_bytes(&self) -> usize {
         self.width + self.line_end.bytes().len()
     }
@@ -130,16 +130,16 @@ pub(super) fn pack(raw: &[u8], level: i32) -> Option<[Vec<u8>; 3]> {
         decoded = compress(&decoded, level).unwrap_or(decoded);
     }
 
-    let layout = Layout {
+    let layout = PackedChunkLayout {
         runs,
         stored_text_bytes: text.len(),
     };
     Some([postcard::to_vec(&layout).ok()?, text, decoded])
 }
 
-/// Starts a run of base64 lines: if `line` is base64 of a usable length, returns a `Run` with that length and line ending, and
+/// Starts a run of base64 lines: if `line` is base64 of a usable length, returns a `Base64Run` with that length and line ending, and
 /// with no lines yet.
-fn run_beginning_with(line: &[u8]) -> Option<Run> {
+fn run_beginning_with(line: &[u8]) -> Option<Base64Run> {
     let line_end = if line.ends_with(b"\r\n") {
         LineEnd::CrLf
     } else {
@@ -151,7 +151,7 @@ fn run_beginning_with(line: &[u8]) -> Option<Run> {
         return None;
     }
 
-    Some(Run {
+    Some(Base64Run {
         text_before: 0,
         width,
         lines: 0,
@@ -166,7 +166,7 @@ fn is_base64(text: &[u8]) -> bool {
 
 /// Decodes the consecutive base64 lines at the beginning of `raw` into `decoded`, and counts them in `run`. Stops at the first
 /// line that is not base64, or differs from `run` in length or line ending. Returns how many bytes were examined.
-fn decode_lines(raw: &[u8], run: &mut Run, decoded: &mut Vec<u8>) -> usize {
+fn decode_lines(raw: &[u8], run: &mut Base64Run, decoded: &mut Vec<u8>) -> usize {
     let mut block = Vec::with_capacity(BLOCK_BYTES);
     let mut examined = 0;
     decoded.reserve(raw.len() / 4 * 3);
@@ -217,7 +217,7 @@ fn seems_compressed(file: &[u8], level: i32) -> bool {
 
 /// Restores a chunk of `length` bytes from its stored form; `None` if the parts do not add up to that length.
 pub(super) fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
-    let (layout, parts) = postcard::take_from_bytes::<Layout>(packed).ok()?;
+    let (layout, parts) = postcard::take_from_bytes::<PackedChunkLayout>(packed).ok()?;
     let (text, decoded) = parts.split_at_checked(layout.stored_text_bytes)?;
 
     let mut text_bytes = length;
@@ -229,8 +229,8 @@ pub(super) fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
         text_bytes = text_bytes.checked_sub(run.lines.checked_mul(run.line_bytes())?)?;
         decoded_bytes += run.lines * run.decoded_line_bytes();
     }
-    let text = expand(text, text_bytes)?;
-    let decoded = expand(decoded, decoded_bytes)?;
+    let text = decompress_if_shorter(text, text_bytes)?;
+    let decoded = decompress_if_shorter(decoded, decoded_bytes)?;
 
     let mut raw = Vec::with_capacity(length);
     let mut text = &*text;
@@ -244,7 +244,7 @@ pub(super) fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
     Some(raw)
 }
 
-fn expand(stored: &[u8], length: usize) -> Option<Cow<'_, [u8]>> {
+fn decompress_if_shorter(stored: &[u8], length: usize) -> Option<Cow<'_, [u8]>> {
     if stored.len() == length {
         return Some(Cow::Borrowed(stored));
     }
@@ -252,7 +252,7 @@ fn expand(stored: &[u8], length: usize) -> Option<Cow<'_, [u8]>> {
     (raw.len() == length).then_some(Cow::Owned(raw))
 }
 
-fn encode_lines(decoded: &[u8], run: &Run, raw: &mut Vec<u8>) -> Option<()> {
+fn encode_lines(decoded: &[u8], run: &Base64Run, raw: &mut Vec<u8>) -> Option<()> {
     let mut block = [0; BLOCK_BYTES];
     for lines in decoded.chunks(run.lines_in_block() * run.decoded_line_bytes()) {
         let encoded_bytes = BASE64.encode_slice(lines, &mut block).ok()?;

@@ -130,7 +130,7 @@ impl LoadedObject {
         for chunk in chunk_numbers_of_object(name.first, &blob) {
             let stored = view.get(&blob::chunk(tenant, id, chunk))?;
             let stored = stored.ok_or(BlobError::Missing { id, chunk })?;
-            chunk::head(&stored).map_err(|why| BlobError::Damaged { id, chunk, why })?;
+            chunk::verify_and_read_header(&stored).map_err(|why| BlobError::Damaged { id, chunk, why })?;
             chunks.push(stored);
         }
         Self::of_chunks(name, blob, chunks)

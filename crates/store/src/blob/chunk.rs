@@ -23,7 +23,7 @@ const METHOD_ZSTD: u8 = 1;
 const METHOD_BASE64: u8 = 2;
 /// The bit that is set in the method byte of an encrypted chunk.
 const ENCRYPTED_BIT: u8 = 0x80;
-const HEAD_OCTETS: usize = 10;
+const HEADER_BYTES: usize = 10;
 const CHECKSUM_OFFSET: usize = 6;
 
 /// Identifies a chunk by its tenant, its blob, and its number within the blob.
@@ -63,19 +63,20 @@ pub(crate) fn encode(raw: &[u8], packing: Packing, cipher: Option<(&BlobCipher, 
     if let Packing::Base64AndZstd(level) = packing
         && let Some([layout, text, decoded]) = base64_runs::pack(raw, level)
     {
-        return assemble(METHOD_BASE64, raw.len(), &[&layout, &text, &decoded], cipher);
+        return assemble_stored_chunk(METHOD_BASE64, raw.len(), &[&layout, &text, &decoded], cipher);
     }
     if let Packing::Zstd(level) | Packing::Base64AndZstd(level) = packing
         && let Some(packed) = compress(raw, level)
     {
-        return assemble(METHOD_ZSTD, raw.len(), &[&packed], cipher);
+        return assemble_stored_chunk(METHOD_ZSTD, raw.len(), &[&packed], cipher);
     }
-    assemble(METHOD_STORED, raw.len(), &[raw], cipher)
+    assemble_stored_chunk(METHOD_STORED, raw.len(), &[raw], cipher)
 }
 
 /// Whether a stored chunk is intact, has content, and is not encrypted.
 pub(crate) fn is_unencrypted(stored: &[u8]) -> bool {
-    stored.get(1).is_some_and(|method| method & ENCRYPTED_BIT == 0) && matches!(head(stored), Ok((_, 1..)))
+    stored.get(1).is_some_and(|method| method & ENCRYPTED_BIT == 0)
+        && matches!(verify_and_read_header(stored), Ok((_, 1..)))
 }
 
 /// Encrypts a stored chunk. A chunk that is already encrypted, or is damaged, is returned unchanged.
@@ -84,7 +85,7 @@ pub(crate) fn encrypt(
     tenant_key: AesKey,
     address: ChunkAddress,
 ) -> Result<Bytes, EncryptionError> {
-    let Some((method, length)) = head(stored)
+    let Some((method, length)) = verify_and_read_header(stored)
         .ok()
         .filter(|(method, _)| method & ENCRYPTED_BIT == 0)
     else {
@@ -94,16 +95,21 @@ pub(crate) fn encrypt(
         key: tenant_key.of_blob(address.1),
         nonce: random()?,
     };
-    Ok(assemble(
+    Ok(assemble_stored_chunk(
         method,
         length,
-        &[&stored.slice(HEAD_OCTETS..)],
+        &[&stored.slice(HEADER_BYTES..)],
         Some((&cipher, address)),
     ))
 }
 
 /// Builds a stored chunk: the header, then the parts of `body`, which are encrypted if there is a cipher.
-fn assemble(method: u8, length: usize, body: &[&[u8]], cipher: Option<(&BlobCipher, ChunkAddress)>) -> Bytes {
+fn assemble_stored_chunk(
+    method: u8,
+    length: usize,
+    body: &[&[u8]],
+    cipher: Option<(&BlobCipher, ChunkAddress)>,
+) -> Bytes {
     let flag = if cipher.is_some() { ENCRYPTED_BIT } else { 0 };
     let added = if cipher.is_some() {
         ENCRYPTION_OVERHEAD_BYTES
@@ -113,7 +119,7 @@ fn assemble(method: u8, length: usize, body: &[&[u8]], cipher: Option<(&BlobCiph
     let body_bytes: usize = body.iter().map(|part| part.len()).sum();
     // Allocate exactly the needed size. The storage engine keeps this buffer in its memtable but counts only the used length, so
     // spare capacity would be memory that no limit covers.
-    let mut stored = Vec::with_capacity(HEAD_OCTETS + body_bytes + added);
+    let mut stored = Vec::with_capacity(HEADER_BYTES + body_bytes + added);
     stored.extend_from_slice(&[VERSION, method | flag]);
     let length = u32::try_from(length).expect_or(u32::MAX, "a chunk has at most 256 KiB");
     stored.extend_from_slice(&length.to_be_bytes());
@@ -140,7 +146,7 @@ fn assemble(method: u8, length: usize, body: &[&[u8]], cipher: Option<(&BlobCiph
     }
 
     let checksum = checksum(&stored).to_be_bytes();
-    if let Some(place) = stored.get_mut(CHECKSUM_OFFSET..HEAD_OCTETS) {
+    if let Some(place) = stored.get_mut(CHECKSUM_OFFSET..HEADER_BYTES) {
         place.copy_from_slice(&checksum);
     }
     Bytes::from(stored)
@@ -163,8 +169,8 @@ fn authenticated_data(stored: &[u8], (tenant, id, number): ChunkAddress) -> Vec<
 
 /// Verifies a stored chunk, and returns its method byte (how it is compressed and encrypted) and its uncompressed length, or a
 /// description of the damage. Needs no key.
-pub(crate) fn head(stored: &[u8]) -> Result<(u8, usize), &'static str> {
-    let head = stored.first_chunk::<HEAD_OCTETS>().ok_or("too short")?;
+pub(crate) fn verify_and_read_header(stored: &[u8]) -> Result<(u8, usize), &'static str> {
+    let head = stored.first_chunk::<HEADER_BYTES>().ok_or("too short")?;
     let &[version, method, l0, l1, l2, l3, ..] = head;
     if !has_checksum(stored) {
         return Err("the checksum differs");
@@ -189,8 +195,8 @@ impl Keyring {
     ) -> Result<Bytes, BlobError> {
         let (tenant, id, chunk) = address;
         let damaged = |why| BlobError::Damaged { id, chunk, why };
-        let (method, length) = head(stored).map_err(damaged)?;
-        let mut body = stored.slice(HEAD_OCTETS..);
+        let (method, length) = verify_and_read_header(stored).map_err(damaged)?;
+        let mut body = stored.slice(HEADER_BYTES..);
 
         if method & ENCRYPTED_BIT != 0 {
             let key = self.tenant_key(records, tenant)?.of_blob(id);
@@ -218,13 +224,13 @@ impl Keyring {
 /// Whether a stored chunk has the right checksum.
 #[must_use]
 pub fn has_checksum(stored: &[u8]) -> bool {
-    stored.get(CHECKSUM_OFFSET..HEAD_OCTETS) == Some(&checksum(stored).to_be_bytes())
+    stored.get(CHECKSUM_OFFSET..HEADER_BYTES) == Some(&checksum(stored).to_be_bytes())
 }
 
 fn checksum(stored: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(stored.get(..CHECKSUM_OFFSET).unwrap_or_default());
-    hasher.update(stored.get(HEAD_OCTETS..).unwrap_or_default());
+    hasher.update(stored.get(HEADER_BYTES..).unwrap_or_default());
     hasher.finalize()
 }
 

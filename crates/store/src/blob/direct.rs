@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// A function that generates the ids of uploads and commands.
-type NewId<'f> = dyn Fn() -> Id + Sync + 'f;
+type IdGenerator<'f> = dyn Fn() -> Id + Sync + 'f;
 
 impl Core {
     /// Gives up uploading a blob straight to the S3 bucket, and writes the chunks that wait in memory to the store instead.
@@ -55,7 +55,7 @@ impl Store {
         &self,
         blob: &PendingBlob,
         command: &mut Command,
-        new_id: &NewId<'_>,
+        new_id: &IdGenerator<'_>,
     ) -> Result<(), BlobError> {
         let Some((_, tenant)) = blob.store else {
             return Ok(());
@@ -65,7 +65,7 @@ impl Store {
             return Ok(());
         };
 
-        let uploaded = Box::pin(self.upload_held(tenant, &blob.sealed, chunks, command, new_id)).await;
+        let uploaded = Box::pin(self.upload_held_chunks(tenant, &blob.sealed, chunks, command, new_id)).await;
         if let Err(reason) = uploaded {
             Box::pin(
                 self.core()
@@ -78,16 +78,16 @@ impl Store {
 
     /// Uploads a blob's chunks from memory to the S3 bucket, and wraps `command` in a batch that also records the uploaded
     /// objects. `command` is changed only if the upload succeeds.
-    async fn upload_held(
+    async fn upload_held_chunks(
         &self,
         tenant: TenantId,
         sealed: &SealedBlob,
         mut chunks: Vec<Bytes>,
         command: &mut Command,
-        new_id: &NewId<'_>,
-    ) -> Result<(), Fallback> {
+        new_id: &IdGenerator<'_>,
+    ) -> Result<(), FallbackReason> {
         chunks.push(sealed.last_chunk.clone());
-        let objects = pack(tenant, sealed, &chunks, new_id)?;
+        let objects = pack_into_objects(tenant, sealed, &chunks, new_id)?;
 
         // The batch first writes the record that marks the blob as being uploaded, because the command that adds the blob is
         // rejected without that record. Being the first command, this write also sends the batch to the tenant's database shard,
@@ -95,7 +95,7 @@ impl Store {
         let mut commands = vec![Command::Save(Save::upload_mark(tenant, sealed.blob.id))];
         if chunk::is_unencrypted(&sealed.last_chunk) {
             if is_encrypted(&|key| self.core().key_record(key)).map_err(BlobError::from)? {
-                return Err(Fallback::EncryptionBegan);
+                return Err(FallbackReason::EncryptionBegan);
             }
             // Encryption may be turned on during the upload, and the job that then encrypts existing data would miss these
             // unencrypted objects. So add a precondition that rejects the batch in that case.
@@ -109,7 +109,7 @@ impl Store {
             commands.push(Command::Offload(Offload::Replace(*object.record())));
         }
         if commands.len() > MAX_BATCH {
-            return Err(Fallback::BatchTooLarge);
+            return Err(FallbackReason::BatchTooLarge);
         }
 
         let bucket = self.bucket().ok_or(BucketError::NotConfigured)?;
@@ -121,7 +121,7 @@ impl Store {
 
 /// Why a complete blob is written to the store after all, instead of being uploaded directly.
 #[derive(Debug, thiserror::Error)]
-enum Fallback {
+enum FallbackReason {
     #[error("encryption was turned on while the message arrived")]
     EncryptionBegan,
     #[error("the message has too many commands")]
@@ -132,11 +132,11 @@ enum Fallback {
     Blob(#[from] BlobError),
 }
 
-fn pack(
+fn pack_into_objects(
     tenant: TenantId,
     sealed: &SealedBlob,
     chunks: &[Bytes],
-    new_id: &NewId<'_>,
+    new_id: &IdGenerator<'_>,
 ) -> Result<Vec<LoadedObject>, BlobError> {
     let row = BlobRow::new(&sealed.blob, 0);
     let mut objects = Vec::new();

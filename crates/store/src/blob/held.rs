@@ -13,7 +13,7 @@ const MAX_HELD_BYTES: usize = 64 << 20;
 
 /// For the memory limit, each chunk that waits for its upload counts as at least this many bytes. This also limits the number of
 /// such chunks, and of their S3 objects.
-const MIN_COUNTED_BYTES: usize = 16 << 10;
+const MIN_COUNTED_BYTES_PER_CHUNK: usize = 16 << 10;
 
 /// The chunks of message data that wait in memory to be uploaded straight to the S3 bucket. The last chunk of each blob is not
 /// here, but in its [`SealedBlob`](super::SealedBlob).
@@ -39,7 +39,7 @@ impl Default for HeldChunks {
 impl HeldChunks {
     /// Adds the next chunk of a blob. Returns `false` if there is no memory for the chunk.
     pub(super) fn push(&self, tenant: TenantId, id: BlobId, stored: &[u8]) -> bool {
-        let bytes = stored.len().max(MIN_COUNTED_BYTES) as u32;
+        let bytes = stored.len().max(MIN_COUNTED_BYTES_PER_CHUNK) as u32;
         let Ok(memory) = Arc::clone(&self.free_bytes).try_acquire_many_owned(bytes) else {
             return false;
         };

@@ -31,7 +31,7 @@ impl View {
         let recovery = new_recovery_key()?;
         let mark = EncryptionMark { since: now };
         let saves = [
-            Save::new(&ENCRYPTION_MARKS, SYSTEM_TENANT, ONLY, &mark).map_err(impossible)?,
+            Save::new(&ENCRYPTION_MARKS, SYSTEM_TENANT, ONLY, &mark).map_err(unexpected_encoding_error)?,
             save_wrapped_key(root, SYSTEM_TENANT, MASTER, self.keyring.master()?, now)?,
             save_wrapped_key(root, SYSTEM_TENANT, RECOVERY, AesKey::of_secret(&recovery), now)?,
         ];
@@ -78,7 +78,7 @@ pub(crate) fn build_encryption_marker_command(
     since: Timestamp,
 ) -> Result<Command, EncryptionError> {
     let save = Save::new(&ENCRYPTION_MARKS, SYSTEM_TENANT, name, &EncryptionMark { since });
-    save_unless_present(save.map_err(impossible)?)
+    save_unless_present(save.map_err(unexpected_encoding_error)?)
 }
 
 /// Makes the proposal that gives a tenant a random encryption key. It is rejected if the tenant has a key already.
@@ -106,17 +106,17 @@ fn save_wrapped_key(
     now: Timestamp,
 ) -> Result<Save, EncryptionError> {
     let wrapped = wrap(key, tenant, name, with, now)?;
-    Save::new(&WRAPPED_KEYS, tenant, name, &wrapped).map_err(impossible)
+    Save::new(&WRAPPED_KEYS, tenant, name, &wrapped).map_err(unexpected_encoding_error)
 }
 
 fn save_unless_present(save: Save) -> Result<Command, EncryptionError> {
     save.replacing::<EncryptionMark>(None)
         .map(Command::Save)
-        .map_err(impossible)
+        .map_err(unexpected_encoding_error)
 }
 
 /// Converts an encoding error into an `EncryptionError`. This is never expected to run, because the records of encryption keys
 /// can always be encoded.
-pub(crate) fn impossible(error: RecordError) -> EncryptionError {
+pub(crate) fn unexpected_encoding_error(error: RecordError) -> EncryptionError {
     StoreError::Unreadable(error.to_string()).into()
 }

@@ -71,7 +71,7 @@ pub(crate) fn is_encrypted(records: KeyRecords<'_>) -> Result<bool, StoreError> 
 impl Keyring {
     /// Loads the encryption keys from a storage engine into a new keyring. All further writes to the engine must go through
     /// [`Self::write`], to keep the keyring's cache of keys current.
-    pub(crate) fn of(engine: &dyn Engine, dir: Option<PathBuf>) -> Result<Self, StoreError> {
+    pub(crate) fn load_from_engine(engine: &dyn Engine, dir: Option<PathBuf>) -> Result<Self, StoreError> {
         // Skip the database shards that are down. The encryption keys of their tenants are loaded later, before such a shard is
         // used.
         let view = View::from(engine.snapshot()).skip_unavailable();
@@ -95,7 +95,7 @@ impl Keyring {
     }
 
     /// Returns a copy of the cached records of encryption keys and markers.
-    pub(crate) fn copied(&self) -> BTreeMap<Key, Bytes> {
+    pub(crate) fn copy_of_cached_records(&self) -> BTreeMap<Key, Bytes> {
         self.copy
             .as_ref()
             .map(|copy| copy.read().clone())
@@ -138,7 +138,11 @@ impl Keyring {
     }
 
     /// The current value of one of the [`key_records`]: from the cache, or from `stored` if there is no cache.
-    pub(crate) fn current(&self, key: &Key, stored: KeyRecords<'_>) -> Result<Option<Bytes>, StoreError> {
+    pub(crate) fn read_key_record(
+        &self,
+        key: &Key,
+        stored: KeyRecords<'_>,
+    ) -> Result<Option<Bytes>, StoreError> {
         match &self.copy {
             Some(copy) => Ok(copy.read().get(key).cloned()),
             None => stored(key),
@@ -146,7 +150,7 @@ impl Keyring {
     }
 
     /// Makes a keyring with the same source of the master key but no cached state, so that it must unwrap the root key again.
-    pub(crate) fn fresh(&self) -> Self {
+    pub(crate) fn with_empty_cache(&self) -> Self {
         Self {
             master: self.master.clone(),
             ..Self::default()
@@ -162,7 +166,7 @@ impl Keyring {
     }
 
     /// Checks that the current master key unwraps the root key, as it would have to in a new process.
-    pub(crate) fn check(&self, records: KeyRecords<'_>) -> Result<(), EncryptionError> {
+    pub(crate) fn check_master_key(&self, records: KeyRecords<'_>) -> Result<(), EncryptionError> {
         let root = unwrap(records, SYSTEM_TENANT, MASTER, self.master()?)?;
         // The root key never changes, so it does not matter if it has been set already.
         let _ = self.root.set(root.ok_or(EncryptionError::WrongMasterKey)?);
@@ -172,7 +176,7 @@ impl Keyring {
     /// Returns the root key. The first call unwraps it with the master key, from the store's record or else from the key file.
     pub(crate) fn root(&self, records: KeyRecords<'_>) -> Result<AesKey, EncryptionError> {
         if !self.is_unlocked()
-            && let Err(error) = self.check(records)
+            && let Err(error) = self.check_master_key(records)
         {
             let root = self.root_in_file(records).ok_or(error)?;
             let _ = self.root.set(root);
@@ -184,7 +188,7 @@ impl Keyring {
         let file = key_file::read(self.dir.as_deref()?).ok()?;
         // Ignore the key file only if it is known to belong to another store. If the store's own key records are unreadable, the
         // key file is used in their place.
-        if matches!(file.is_of(records), Ok(false)) {
+        if matches!(file.belongs_to_store(records), Ok(false)) {
             return None;
         }
         file.root(self.master().ok()?).ok()

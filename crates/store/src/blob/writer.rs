@@ -107,7 +107,7 @@ impl BlobWriter {
     /// [`Store::discard_blob`](crate::store::Store::discard_blob) deletes them. Failing both, the next start deletes them.
     #[must_use]
     pub fn seal(mut self) -> SealedBlob {
-        let last_chunk = self.encode();
+        let last_chunk = self.encode_current_chunk();
         let blob = BlobRef {
             id: self.id,
             octets: self.octets,
@@ -157,7 +157,7 @@ impl BlobWriter {
         })
     }
 
-    fn encode(&self) -> Bytes {
+    fn encode_current_chunk(&self) -> Bytes {
         let cipher = self
             .cipher
             .as_ref()
@@ -170,7 +170,7 @@ impl BlobWriter {
             return Err(BlobError::Full);
         }
 
-        let stored = self.encode();
+        let stored = self.encode_current_chunk();
         self.headline.get_or_insert_with(|| Headline::of(&self.filling));
         let filled = self.filling.len() as u64;
         self.filling.clear();
@@ -219,12 +219,12 @@ impl Core {
 
 impl Drop for BlobWriter {
     fn drop(&mut self) {
-        self.core.discard(self.tenant, self.id, self.chunks);
+        self.core.discard_upload_chunks(self.tenant, self.id, self.chunks);
     }
 }
 
 impl DiscardChunks for Core {
     fn discard_chunks(&self, tenant: TenantId, id: BlobId, chunks: u32) {
-        self.discard(tenant, id, chunks);
+        self.discard_upload_chunks(tenant, id, chunks);
     }
 }

@@ -214,10 +214,10 @@ impl DeleteAccount {
 
     /// Deletes the account's scripts, collections, credentials and other records besides its mail.
     fn delete_dependent_records(&self, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
-        super::script::delete_all(self.tenant, self.account, tx)?;
-        super::outbox::delete_all(self.tenant, self.account, tx)?;
-        super::correspondents::delete_all(self.tenant, self.account, tx)?;
-        super::collection::delete_all(self.tenant, self.account, tx)?;
+        super::script::delete_scripts_and_rules(self.tenant, self.account, tx)?;
+        super::outbox::delete_outbox_of_account(self.tenant, self.account, tx)?;
+        super::correspondents::delete_correspondents_of_account(self.tenant, self.account, tx)?;
+        super::collection::delete_collections_of_account(self.tenant, self.account, tx)?;
         tx.delete(subscriptions_key(self.tenant, self.account));
         tx.delete(shared_mailboxes_key(self.tenant, self.account));
         tx.delete(metadata_key(self.tenant, self.account, None));

@@ -70,7 +70,7 @@ impl Bulk {
                 tx.delete(key);
                 run_step(step, tx)
             }
-            BulkAction::Copy(number, copy) => self.copy(*number, copy, tx),
+            BulkAction::Copy(number, copy) => self.copy_and_store_undo_step(*number, copy, tx),
             BulkAction::Forget(numbers) => {
                 check_limit("steps", numbers.len(), MAX_BULK_STEPS)?;
                 for number in numbers.clone() {
@@ -81,7 +81,12 @@ impl Bulk {
         }
     }
 
-    fn copy(&self, number: u32, copy: &CopyMessages, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+    fn copy_and_store_undo_step(
+        &self,
+        number: u32,
+        copy: &CopyMessages,
+        tx: &mut Transaction<'_>,
+    ) -> Result<Outcome, Rejected> {
         // Each part of a large copy stores a step that undoes it. If step 0 is gone, the undoing has begun, and no more messages
         // may be copied. This happens when the cluster's leader considers the copying node dead.
         if number > 0 && !tx.exists(&step_key(self.job, 0))? {

@@ -111,7 +111,7 @@ impl Reap {
             ReapStep::Chunks(blob) => self.reap_chunks(*blob, tx)?,
             ReapStep::Collection(id, records) => {
                 check_limit("records", records.len(), MAX_SWEEP)?;
-                collection::reap(self.tenant, *id, records, tx)?
+                collection::remove_records_of_deleted_collection(self.tenant, *id, records, tx)?
             }
         };
         Ok(Outcome::Reaped { finished })
@@ -279,7 +279,7 @@ impl Sweep {
             }
             SweepRows::Vanished { mailbox, modseqs } => self.sweep_vanished(mailbox, modseqs, tx)?,
             SweepRows::RemovedItems { collection, modseqs } => {
-                collection::sweep(collection, modseqs, self.before, tx)?;
+                collection::delete_old_removal_records(collection, modseqs, self.before, tx)?;
             }
             SweepRows::Bans(networks) => {
                 for network in networks {

@@ -145,7 +145,7 @@ impl ChangeCollection {
                 // account and tenant.
                 open.state.octets = 0;
                 open.save(tx)?;
-                delete(key, tx)?;
+                delete_collection(key, tx)?;
                 return Ok(Outcome::Done);
             }
         }
@@ -226,7 +226,7 @@ fn notify_list_change(key: &MailboxKey, row: &CollectionRow, tx: &mut Transactio
 
 /// Deletes the records that describe a collection, such as a calendar. Leaves a deletion marker (tombstone), so that garbage
 /// collection removes the collection's items later.
-fn delete(key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+fn delete_collection(key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     tx.delete(key.collection_key());
     tx.delete(key.collection_state_key());
     tx.notify(Change::Collection(*key));
@@ -240,7 +240,7 @@ fn delete(key: &MailboxKey, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
 
 /// Deletes all collections of an account: its calendars, address books, notes and file folders. The caller must update the
 /// tenant's storage usage.
-pub(super) fn delete_all(
+pub(super) fn delete_collections_of_account(
     tenant: TenantId,
     account: AccountId,
     tx: &mut Transaction<'_>,
@@ -254,7 +254,7 @@ pub(super) fn delete_all(
         if let Some(row) = tx.find_undamaged(&key.collection_key())? {
             notify_list_change(&key, &row, tx);
         }
-        delete(&key, tx)?;
+        delete_collection(&key, tx)?;
 
         let name = id.to_string();
         for key in [
@@ -274,7 +274,7 @@ pub(super) fn delete_all(
 
 /// Garbage collection for a deleted collection, such as a calendar: deletes the given `records` or, if that list is empty, the
 /// collection's deletion marker (tombstone). Returns whether the collection is completely gone.
-pub(super) fn reap(
+pub(super) fn remove_records_of_deleted_collection(
     tenant: TenantId,
     id: MailboxId,
     records: &[Key],
@@ -311,7 +311,7 @@ pub(super) fn reap(
 /// Deletes those of the listed records of removed items that are older than `before`. Such records tell synchronising clients
 /// which items have left a collection, such as a calendar. Also raises the collection's `floor`: the MODSEQ up to which clients
 /// can no longer be told about removals.
-pub(super) fn sweep(
+pub(super) fn delete_old_removal_records(
     key: &MailboxKey,
     modseqs: &[ModSeq],
     before: Timestamp,

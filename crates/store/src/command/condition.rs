@@ -40,7 +40,7 @@ impl IfUnchanged {
         if matches!(self.command, Command::IfUnchanged(_)) {
             return Err(Rejected::NotPermitted("conditions cannot be nested"));
         }
-        if Self::digest_of(&self.keys, &|key| tx.value(key))? != self.digest {
+        if Self::digest_of(&self.keys, &|key| tx.read_raw_value(key))? != self.digest {
             return Err(Rejected::StateChanged);
         }
         self.command.apply(tx)

@@ -40,13 +40,13 @@ fn record_key(tenant: TenantId, account: AccountId, number: u8) -> Key {
 }
 
 /// Returns the key of the record in which an address belongs, and the digest of the address.
-fn locate(tenant: TenantId, account: AccountId, address: &EmailAddress) -> (Key, [u8; 8]) {
+fn record_key_and_digest(tenant: TenantId, account: AccountId, address: &EmailAddress) -> (Key, [u8; 8]) {
     let [number, a, b, c, d, e, f, g, h, ..] = *blake3::hash(address.lookup_key().as_bytes()).as_bytes();
     (record_key(tenant, account, number), [a, b, c, d, e, f, g, h])
 }
 
 /// Remembers the recipients of a submitted message as correspondents of its sender, except local recipients of the same tenant.
-pub(super) fn remember(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+pub(super) fn remember_recipients(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     let Some(account) = spooled.arrival.login else {
         return Ok(());
     };
@@ -64,7 +64,7 @@ pub(super) fn remember(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<()
     let recipients = spooled.recipients.iter();
     let others = recipients.filter(|to| !matches!(to.route, Route::Local(_) | Route::Discard));
     for to in others.take(MAX_REMEMBERED_RECIPIENTS) {
-        let (key, digest) = locate(spooled.tenant, account, &to.address);
+        let (key, digest) = record_key_and_digest(spooled.tenant, account, &to.address);
         let Correspondents(mut digests) = tx.find_undamaged(&key)?.unwrap_or_default();
         if !digests.contains(&digest) {
             digests.truncate(DIGESTS_PER_RECORD - 1);
@@ -75,7 +75,7 @@ pub(super) fn remember(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<()
     Ok(())
 }
 
-pub(super) fn delete_all(
+pub(super) fn delete_correspondents_of_account(
     tenant: TenantId,
     account: AccountId,
     tx: &mut Transaction<'_>,
@@ -95,7 +95,7 @@ pub fn has_written_to(
     account: AccountId,
     address: &EmailAddress,
 ) -> Result<bool, ReadError> {
-    let (key, digest) = locate(tenant, account, address);
+    let (key, digest) = record_key_and_digest(tenant, account, address);
     let known = undamaged(view, &key)?;
     Ok(known.is_some_and(|Correspondents(digests)| digests.contains(&digest)))
 }

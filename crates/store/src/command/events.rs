@@ -108,7 +108,7 @@ impl Emit {
             check_limit("event", json.len(), MAX_EVENT_OCTETS)?;
         }
         match &self.to {
-            Receivers::All => publish(event, None, tx)?,
+            Receivers::All => publish_event(event, None, tx)?,
             Receivers::Streams => tx.notify(Change::Event(Arc::new(event))),
             Receivers::Webhook(owner, id) => spool_for_webhooks(
                 *owner,
@@ -176,7 +176,7 @@ pub(super) fn publish_received_for<'r>(
         EventData::Message(Box::new(facts)),
         tx,
     );
-    publish(event, Some((id, &mut message)), tx)
+    publish_event(event, Some((id, &mut message)), tx)
 }
 
 /// Publishes the event that reports the result of a delivery attempt. Each webhook call is queued as a further recipient of the
@@ -227,7 +227,7 @@ pub(super) fn publish_attempt(
     };
 
     let event = new_event(tenant, kind, EventData::Message(Box::new(facts)), tx);
-    publish(event, Some((id, message)), tx)
+    publish_event(event, Some((id, message)), tx)
 }
 
 /// Publishes `mailbox.changed` once for each mailbox, and each list of mailboxes, that a command has changed.
@@ -259,7 +259,7 @@ pub(crate) fn publish_mailbox_changes(tx: &mut Transaction<'_>) -> Result<(), Re
             EventData::Mailbox(account, facts),
             tx,
         );
-        publish(event, None, tx)?;
+        publish_event(event, None, tx)?;
     }
     Ok(())
 }
@@ -300,7 +300,7 @@ pub(crate) fn publish_collection_changes(tx: &mut Transaction<'_>) -> Result<(),
     for ((tenant, account, _), facts) in last {
         let data = EventData::Mailbox(account, facts);
         let event = new_event(tenant, EventType::CollectionChanged, data, tx);
-        publish(event, None, tx)?;
+        publish_event(event, None, tx)?;
     }
     Ok(())
 }
@@ -324,7 +324,7 @@ fn new_event(tenant: TenantId, kind: EventType, data: EventData, tx: &Transactio
 
 /// Sends an event to the change feed, and queues it for each subscribed webhook of the event's tenant and of the server. `mail`
 /// is the spooled message that the event is about, if any.
-fn publish(
+fn publish_event(
     event: Event,
     mail: Option<(MessageId, &mut SpoolMessage)>,
     tx: &mut Transaction<'_>,
@@ -394,14 +394,18 @@ pub(super) fn add_recipients(
             recipient_key(tenant, id, due.recipient),
             &addressee.to_pending_recipient(due.due),
         )?;
-        schedule(tenant, due, tx)?;
+        schedule_delivery(tenant, due, tx)?;
     }
     tx.put(message_key(tenant, id), message)
 }
 
 /// Schedules a delivery attempt: adds the recipient to the index of recipients by due time, and notifies the recipient's delivery
 /// queue.
-pub(super) fn schedule(tenant: TenantId, key: DueKey, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+pub(super) fn schedule_delivery(
+    tenant: TenantId,
+    key: DueKey,
+    tx: &mut Transaction<'_>,
+) -> Result<(), Rejected> {
     tx.put(key.key(tenant), &Due)?;
     tx.notify(Change::Deferred {
         tenant,

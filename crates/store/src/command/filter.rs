@@ -58,7 +58,7 @@ impl Train {
             TrainingChange::Forget(messages) => {
                 check_limit("messages", messages.len(), MAX_TRAINED)?;
                 for message in messages {
-                    self.replace(*message, None, &mut training, tx)?;
+                    self.replace_training_example(*message, None, &mut training, tx)?;
                 }
                 // Do not create a training record just to forget messages: the model's tenant may have been erased.
                 if stored.is_none() {
@@ -99,11 +99,11 @@ impl Train {
             }
             (_, old) => Some(event(*label, old.map(|old| old.label))),
         };
-        self.replace(*message, new, training, tx)
+        self.replace_training_example(*message, new, training, tx)
     }
 
     /// Replaces or deletes the training example (label and tokens) of a message, and updates the counts of spam and ham.
-    fn replace(
+    fn replace_training_example(
         &self,
         message: MessageId,
         new: Option<TrainingEvent>,

@@ -78,7 +78,7 @@ impl PutItem {
 
         match self.replaced {
             Some(version) => {
-                let old = open.take(version, tx)?;
+                let old = open.take_out_item(version, tx)?;
                 if (old.parent, &old.name, old.is_folder) != (item.parent, &item.name, item.is_folder) {
                     return Err(Rejected::NotPermitted("only content and properties can change"));
                 }
@@ -136,7 +136,7 @@ pub struct RemoveItem {
 impl RemoveItem {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let mut open = OpenCollection::new(&self.collection, tx)?;
-        let item = open.take(self.item, tx)?;
+        let item = open.take_out_item(self.item, tx)?;
         if item.children > 0 {
             return Err(CHANGED_CONCURRENTLY);
         }
@@ -172,7 +172,7 @@ impl MoveItem {
         }
 
         let mut open = OpenCollection::new(&self.from, tx)?;
-        let mut item = open.take(self.item, tx)?;
+        let mut item = open.take_out_item(self.item, tx)?;
         open.record_item_removal(&item, tx)?;
 
         if self.to != self.from {
@@ -264,7 +264,7 @@ impl OpenCollection {
             }
             tx.put(entry, &IndexedItem(item.id))?;
         }
-        self.count_child(item.parent, 1, tx)?;
+        self.adjust_child_count(item.parent, 1, tx)?;
         tx.put(self.key.item_key(item.id), &item)?;
 
         Ok(Outcome::ItemWritten(WrittenItem {
@@ -278,7 +278,7 @@ impl OpenCollection {
 
     /// Deletes the record and the index entries of an item, and returns the item. The reference to the item's blob is not
     /// released.
-    fn take(&mut self, version: ItemVersion, tx: &mut Transaction<'_>) -> Result<Item, Rejected> {
+    fn take_out_item(&mut self, version: ItemVersion, tx: &mut Transaction<'_>) -> Result<Item, Rejected> {
         let item: Item = tx.get(&self.key.item_key(version.id), CHANGED_CONCURRENTLY)?;
         if item.modseq != version.modseq {
             return Err(CHANGED_CONCURRENTLY);
@@ -288,13 +288,13 @@ impl OpenCollection {
             tx.delete(entry);
         }
         tx.delete(self.key.item_key(item.id));
-        self.count_child(item.parent, -1, tx)?;
+        self.adjust_child_count(item.parent, -1, tx)?;
         self.state.items = self.state.items.saturating_sub(1);
         self.state.octets = self.state.octets.saturating_sub(item.octets());
         Ok(item)
     }
 
-    fn count_child(&self, parent: Uid, more: i32, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+    fn adjust_child_count(&self, parent: Uid, more: i32, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
         if parent == TOP {
             return Ok(());
         }

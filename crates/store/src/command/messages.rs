@@ -196,7 +196,7 @@ impl AddedMessage {
             let uid_next = uid.next();
             mailbox.uid_next = uid_next.ok_or(Rejected::NotPermitted("no UID is left in the mailbox"))?;
         }
-        count_flags(&mut mailbox, None, Some(self.flags.system));
+        update_flag_counts(&mut mailbox, None, Some(self.flags.system));
 
         // A copy within the account keeps the original's number in the search index (document id) and its conversation thread. A
         // message that is new to the account gets both here.
@@ -210,7 +210,9 @@ impl AddedMessage {
             tx.put(key.keywords(), &keywords)?;
         }
         let thread = match &self.summary.summary {
-            Some(summary) if self.document.is_none() => threads::join(key, summary, self.thread, modseq, tx)?,
+            Some(summary) if self.document.is_none() => {
+                threads::assign_thread(key, summary, self.thread, modseq, tx)?
+            }
             _ => self.thread,
         };
 
@@ -279,7 +281,7 @@ pub(super) fn check_tenant_quota(tenant: TenantId, tx: &Transaction<'_>) -> Resu
 
 /// Updates a mailbox's counts of unseen and deleted messages for one message. `before` is `None` for an appended message, and
 /// `after` is `None` for a removed one.
-fn count_flags(mailbox: &mut MailboxState, before: Option<SystemFlags>, after: Option<SystemFlags>) {
+fn update_flag_counts(mailbox: &mut MailboxState, before: Option<SystemFlags>, after: Option<SystemFlags>) {
     let count = |counter: u32, has: fn(SystemFlags) -> bool| {
         let less = counter.saturating_sub(before.is_some_and(has).into());
         less.saturating_add(after.is_some_and(has).into())

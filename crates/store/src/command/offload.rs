@@ -42,10 +42,10 @@ impl Offload {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         match self {
             Self::Begin(name) => tx.put(bucket::pending_object_key(name), name)?,
-            Self::Finish(object) if may_be_unencrypted(object, tx)? => abandon(&object.name, tx)?,
-            Self::Finish(object) => finish(object, tx)?,
-            Self::Replace(object) => replace(object, tx)?,
-            Self::Abandon(name) if tx.exists(&bucket::pending_object_key(name))? => abandon(name, tx)?,
+            Self::Finish(object) if may_be_unencrypted(object, tx)? => abandon_upload(&object.name, tx)?,
+            Self::Finish(object) => finish_upload(object, tx)?,
+            Self::Replace(object) => replace_object(object, tx)?,
+            Self::Abandon(name) if tx.exists(&bucket::pending_object_key(name))? => abandon_upload(name, tx)?,
             Self::Abandon(_) => {}
             Self::Forget(since, name) => tx.delete(bucket::unused_object_key(*since, name)),
         }
@@ -62,7 +62,7 @@ fn may_be_unencrypted(object: &StoredObject, tx: &Transaction<'_>) -> Result<boo
     })
 }
 
-fn replace(object: &StoredObject, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+fn replace_object(object: &StoredObject, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     if !tx.exists(&bucket::pending_object_key(&object.name))? {
         return Err(Rejected::Stale("the upload was abandoned"));
     }
@@ -71,15 +71,15 @@ fn replace(object: &StoredObject, tx: &mut Transaction<'_>) -> Result<(), Reject
     if tx.exists(&blob::blob(object.name.tenant, object.name.blob))? {
         release_object(bucket::used_object_key(&object.name), tx)?;
     }
-    finish(object, tx)
+    finish_upload(object, tx)
 }
 
-fn finish(object: &StoredObject, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+fn finish_upload(object: &StoredObject, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     let name = &object.name;
     let is_needed =
         tx.exists(&blob::blob(name.tenant, name.blob))? && !tx.exists(&bucket::used_object_key(name))?;
     if !is_needed || !tx.exists(&bucket::pending_object_key(name))? {
-        return abandon(name, tx);
+        return abandon_upload(name, tx);
     }
 
     tx.delete(bucket::pending_object_key(name));
@@ -91,7 +91,7 @@ fn finish(object: &StoredObject, tx: &mut Transaction<'_>) -> Result<(), Rejecte
 }
 
 /// Gives up a pending upload to the S3 bucket, and marks its object for deletion, unless the store already uses that object.
-fn abandon(name: &ObjectName, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+fn abandon_upload(name: &ObjectName, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     tx.delete(bucket::pending_object_key(name));
     match tx.find::<StoredObject>(&bucket::used_object_key(name))? {
         Some(used) if used.name == *name => Ok(()),

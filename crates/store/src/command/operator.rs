@@ -109,7 +109,7 @@ pub struct WriteAuditEntry {
 impl WriteAuditEntry {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let entry = &self.entry;
-        self.check()?;
+        self.validate_entry()?;
 
         let key = audit_key(entry.id);
         if let Some(before) = tx.find_undamaged::<AuditEntry>(&key)? {
@@ -128,7 +128,7 @@ impl WriteAuditEntry {
         Ok(Outcome::Done)
     }
 
-    fn check(&self) -> Result<(), Rejected> {
+    fn validate_entry(&self) -> Result<(), Rejected> {
         let entry = &self.entry;
         let octets = |text: &Option<String>| text.as_ref().map_or(0, String::len);
         let failure = match &entry.outcome {

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ChangeFlags, CopyMessages, Expunge, Remove,
-    events::{publish_received_for, schedule},
+    events::{publish_received_for, schedule_delivery},
     require_account,
 };
 use crate::{
@@ -105,7 +105,7 @@ impl ChangeOutbox {
 
         let key = OUTBOXES.named(tenant, &account.to_string());
         let mut outbox: Outbox = tx.find(&key)?.unwrap_or_default();
-        self.change(&mut outbox, tx)?;
+        self.apply_change(&mut outbox, tx)?;
 
         // Limit the outbox's list of submissions: of those that are no longer pending, keep only the newest `MAX_SUBMISSIONS`.
         let finished = outbox
@@ -118,7 +118,7 @@ impl ChangeOutbox {
             .map(|submission| submission.message)
             .collect();
         for message in surplus {
-            self.expire(&mut outbox, message, tx);
+            self.expire_submission(&mut outbox, message, tx);
         }
 
         tx.put(key, &outbox)?;
@@ -126,7 +126,7 @@ impl ChangeOutbox {
         Ok(Outcome::Done)
     }
 
-    fn change(&self, outbox: &mut Outbox, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+    fn apply_change(&self, outbox: &mut Outbox, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
         match &self.change {
             OutboxChange::Submit {
                 submission,
@@ -144,7 +144,7 @@ impl ChangeOutbox {
                 self.submit(outbox, submission.clone(), draft.as_ref(), tx)?;
             }
             OutboxChange::Release(message, sent) => {
-                self.release(edit_pending_submission(outbox, *message)?, *sent, tx)?
+                self.release_scheduled_message(edit_pending_submission(outbox, *message)?, *sent, tx)?
             }
             OutboxChange::Cancel(message, draft) => {
                 let submission = edit_pending_submission(outbox, *message)?;
@@ -158,7 +158,7 @@ impl ChangeOutbox {
                 }
             }
             OutboxChange::Progress(message, steps) => edit_submission(outbox, *message)?.steps = *steps,
-            OutboxChange::Expire(message) => self.expire(outbox, *message, tx),
+            OutboxChange::Expire(message) => self.expire_submission(outbox, *message, tx),
             OutboxChange::Snooze(email, moved, until) => {
                 outbox.snoozes.retain(|snooze| snooze.email != *email);
                 outbox.snoozes.push(Snooze {
@@ -225,7 +225,7 @@ impl ChangeOutbox {
         check_limit("scheduled messages", held.count(), MAX_HELD)
     }
 
-    fn release(
+    fn release_scheduled_message(
         &self,
         submission: &mut SubmittedMail,
         sent: Option<MailboxId>,
@@ -269,7 +269,7 @@ impl ChangeOutbox {
             due.due = tx.at;
             recipient.state = RecipientState::Due(tx.at);
             tx.put(recipient_key(tenant, id, number), &recipient)?;
-            schedule(tenant, due, tx)?;
+            schedule_delivery(tenant, due, tx)?;
         }
         Ok(())
     }
@@ -333,7 +333,7 @@ impl ChangeOutbox {
         Ok(Some((message, recipients)))
     }
 
-    fn expire(&self, outbox: &mut Outbox, message: MessageId, tx: &mut Transaction<'_>) {
+    fn expire_submission(&self, outbox: &mut Outbox, message: MessageId, tx: &mut Transaction<'_>) {
         let is_expired = |submission: &mut SubmittedMail| {
             submission.message == message && submission.status != UndoStatus::Pending
         };
@@ -439,7 +439,7 @@ fn edit_pending_submission(outbox: &mut Outbox, message: MessageId) -> Result<&m
 }
 
 /// Deletes an account's outbox, sender identities and preferences, and cancels its scheduled submissions.
-pub(super) fn delete_all(
+pub(super) fn delete_outbox_of_account(
     tenant: TenantId,
     account: AccountId,
     tx: &mut Transaction<'_>,

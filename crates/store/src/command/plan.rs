@@ -123,7 +123,7 @@ pub(super) fn read_plan(tenant: TenantId, tx: &Transaction<'_>) -> Result<Tenant
 
 /// Counts a message that enters the mail queue in its tenant's daily usage. Rejects an outgoing message if the tenant may not
 /// send it.
-pub(super) fn count_message(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+pub(super) fn count_in_daily_usage(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
     let tenant = spooled.tenant;
     let arrival = &spooled.arrival;
     // A message with the protocol name "local" is this server's copy for another tenant. The copy still names the sender's

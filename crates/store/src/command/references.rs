@@ -20,7 +20,7 @@ use crate::{
 
 /// Message data with at most this many chunks is deleted at once when its last reference is released. Larger data gets a deletion
 /// marker (tombstone), and garbage collection deletes its chunks later.
-const MAX_CHUNKS_AT_ONCE: u32 = 16;
+const MAX_CHUNKS_DELETED_AT_ONCE: u32 = 16;
 
 /// Completes the upload of a blob: writes its last chunk, and its record with a reference count of 1.
 pub(super) fn add_blob(
@@ -79,7 +79,7 @@ pub(super) fn release_blob(tenant: TenantId, blob: BlobId, tx: &mut Transaction<
 
     // Delete the chunks now only if the blob is small and the transaction has used less than half of its write limit. The other
     // half is reserved for the command's remaining messages.
-    if row.chunks <= MAX_CHUNKS_AT_ONCE && tx.written() < MAX_WRITES / 2 {
+    if row.chunks <= MAX_CHUNKS_DELETED_AT_ONCE && tx.written_key_count() < MAX_WRITES / 2 {
         return delete_chunks(tenant, blob, 0..row.chunks, tx);
     }
 

@@ -48,7 +48,11 @@ pub(super) fn read_legal_holds(tenant: TenantId, tx: &Transaction<'_>) -> Result
 /// Adds a message that was just accepted to its tenant's compliance archives: the internal archive, and the external one that
 /// gets copies by mail. A mailing list may send thousands of copies of a post. Those copies enter only the internal archive, and
 /// only if they go to local accounts, because a legal hold must find them.
-pub(super) fn archive(spooled: &Spooled, is_of_list: bool, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
+pub(super) fn archive_message(
+    spooled: &Spooled,
+    is_of_list: bool,
+    tx: &mut Transaction<'_>,
+) -> Result<(), Rejected> {
     // Password recovery mail is not archived: an auditor could use its link to take over the account.
     if spooled.arrival.protocol == LINK_PROTOCOL {
         return Ok(());

@@ -175,7 +175,7 @@ impl Save {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         check_limit("record", self.octets(), MAX_SAVED_OCTETS)?;
         if let Some(expected) = &self.expected
-            && *expected != tx.value(&self.key)?
+            && *expected != tx.read_raw_value(&self.key)?
         {
             return Err(Rejected::Stale("the record was changed at the same time"));
         }

@@ -104,7 +104,7 @@ impl ChangeScripts {
             ScriptChange::Put { name, source, .. } => tx.put(key(name), &ScriptSource(source.clone()))?,
             ScriptChange::Activate(_) => {}
             ScriptChange::Rename(old, new) => {
-                tx.write(key(new), tx.value(&key(old))?);
+                tx.write(key(new), tx.read_raw_value(&key(old))?);
                 tx.delete(key(old));
             }
             ScriptChange::Delete(name) => tx.delete(key(name)),
@@ -164,7 +164,7 @@ impl SetMailRules {
 }
 
 /// Deletes the scripts and the rules of an account.
-pub(super) fn delete_all(
+pub(super) fn delete_scripts_and_rules(
     tenant: TenantId,
     account: AccountId,
     tx: &mut Transaction<'_>,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Accept,
-    events::{self, schedule},
+    events::{self, schedule_delivery},
     references::release_blob,
 };
 use crate::{
@@ -330,7 +330,7 @@ impl PendingRecipient {
         let recipient = self.number;
         self.recipient.state = state;
         if let Some(due) = self.due_key() {
-            schedule(tenant, due, tx)?;
+            schedule_delivery(tenant, due, tx)?;
         } else {
             tx.notify(Change::Held {
                 tenant,

@@ -56,11 +56,11 @@ pub struct Accept {
     headline: Headline,
     /// The records that put the message into the mail queue. They are encoded in the caller's thread, to save the store's single
     /// writer thread that work.
-    #[serde(skip, default = "not_encoded")]
+    #[serde(skip, default = "records_not_encoded_error")]
     records: Result<Vec<(Key, Bytes)>, Rejected>,
 }
 
-fn not_encoded() -> Result<Vec<(Key, Bytes)>, Rejected> {
+fn records_not_encoded_error() -> Result<Vec<(Key, Bytes)>, Rejected> {
     Err(Rejected::broken("the records are not encoded"))
 }
 
@@ -178,14 +178,14 @@ impl Accept {
             actor: actor.into(),
             reply: reply.into(),
             headline: sealed.headline,
-            records: not_encoded(),
+            records: records_not_encoded_error(),
         }
     }
 
     /// Checks the limits and encodes the records: two for the message, and two for each recipient. An error is kept, and rejects
     /// the command when it is applied.
     pub(super) fn encode(&mut self, at: Timestamp) {
-        self.records = self.check().and_then(|()| self.encode_records(at));
+        self.records = self.validate().and_then(|()| self.encode_records(at));
     }
 
     /// Returns the size in bytes of the encoded records and of the last chunk.
@@ -211,14 +211,14 @@ impl Accept {
         } else {
             add_blob(tenant, blob, self.last_chunk.clone(), tx)?;
         }
-        super::plan::count_message(&self.spooled, tx)?;
-        super::correspondents::remember(&self.spooled, tx)?;
+        super::plan::count_in_daily_usage(&self.spooled, tx)?;
+        super::correspondents::remember_recipients(&self.spooled, tx)?;
         for (key, value) in records {
             tx.write(key.clone(), Some(value.clone()));
         }
 
         tx.notify(Change::Accepted(Arc::clone(&self.spooled)));
-        super::retention::archive(&self.spooled, self.is_sharing(), tx)?;
+        super::retention::archive_message(&self.spooled, self.is_sharing(), tx)?;
         match &self.spooled.screening.quarantine {
             Some(reason) => self.quarantine(reason, tx)?,
             None => events::publish_received(&self.spooled, tx)?,
@@ -226,7 +226,7 @@ impl Accept {
         Ok(Outcome::Done)
     }
 
-    fn check(&self) -> Result<(), Rejected> {
+    fn validate(&self) -> Result<(), Rejected> {
         let Spooled {
             recipients,
             arrival,

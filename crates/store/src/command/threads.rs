@@ -27,7 +27,7 @@ const MAX_FOLLOWED_MERGES: usize = 16;
 
 /// Records the Message-IDs of a message, merges the threads that they connect, and returns the thread to store the message with.
 /// That thread is `suggested` if the account knows none of the Message-IDs.
-pub(super) fn join(
+pub(super) fn assign_thread(
     mailbox: &MailboxKey,
     summary: &[u8],
     suggested: ThreadId,
@@ -51,7 +51,7 @@ pub(super) fn join(
         }
     }
 
-    let thread = merge(mailbox, &known, modseq, tx)?.unwrap_or(KnownThread {
+    let thread = merge_threads(mailbox, &known, modseq, tx)?.unwrap_or(KnownThread {
         begun: modseq,
         id: suggested,
     });
@@ -97,7 +97,7 @@ fn hash_message_ids(summary: &[u8], suggested: ThreadId) -> Vec<ThreadId> {
 
 /// Merges threads into the oldest of them, and returns that thread. Because the oldest wins, a stranger who knows one Message-ID
 /// of a conversation cannot change the conversation's thread id.
-fn merge(
+fn merge_threads(
     mailbox: &MailboxKey,
     threads: &[KnownThread],
     modseq: ModSeq,

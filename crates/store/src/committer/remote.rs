@@ -21,7 +21,7 @@ const MAX_DRY_RUNS: usize = 8;
 
 /// Fills a cache with the records that `tasks` will read. A failure is ignored here, because the real reads of the tasks try
 /// again.
-pub(crate) fn load_for<'t>(
+pub(crate) fn prefetch_records_for_tasks<'t>(
     core: &Core,
     tasks: impl Iterator<Item = &'t Task>,
     cached: &CachedValues<'_>,

@@ -191,7 +191,7 @@ impl FjallEngine {
     }
 
     /// Writes nothing, but fails if the database has failed.
-    fn check(&self) -> Result<(), fjall::Error> {
+    fn check_not_failed(&self) -> Result<(), fjall::Error> {
         self.database.persist(PersistMode::Buffer)
     }
 
@@ -203,7 +203,7 @@ impl FjallEngine {
             .map_err(compaction_error)?;
         while self.keyspaces.sealed_memtables(space) > 0 {
             // Poll instead of using fjall's own wait, which never returns if the database has failed.
-            self.check().map_err(compaction_error)?;
+            self.check_not_failed().map_err(compaction_error)?;
             std::thread::sleep(FLUSH_POLL_INTERVAL);
         }
         Ok(())
@@ -216,11 +216,11 @@ impl Engine for FjallEngine {
     }
 
     fn wait_for_room(&self, limit: Duration) -> Result<bool, StoreError> {
-        self.wait_for_worker(limit).map_err(poisoned)
+        self.wait_for_worker(limit).map_err(poisoned_error)
     }
 
     fn write(&self, group: Group) -> Result<(), StoreError> {
-        self.commit(group).map_err(poisoned)
+        self.commit(group).map_err(poisoned_error)
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
@@ -327,14 +327,14 @@ impl FjallEngine {
         let keyspace = self.keyspaces.of(space);
         let room = self.keyspaces.room_beside_tables(space, room)?;
 
-        let files = relocation.choose(space, &keyspace.tree, room)?;
+        let files = relocation.choose_files_to_empty(space, &keyspace.tree, room)?;
         if files.is_empty() {
             return Ok(false);
         }
 
-        relocation.begin(&keyspace.tree, files.clone());
+        relocation.begin_emptying(&keyspace.tree, files.clone());
         let compacted = keyspace.major_compact().map_err(compaction_error);
-        relocation.end(files, compacted.is_ok());
+        relocation.end_emptying(files, compacted.is_ok());
         compacted.map(|()| true)
     }
 }
@@ -365,7 +365,7 @@ struct Keyspaces(Arc<[fjall::Keyspace]>);
 
 impl Keyspaces {
     fn open(database: &Database) -> Result<Self, fjall::Error> {
-        let open = |space: Keyspace| database.keyspace(space.name(), || options(space));
+        let open = |space: Keyspace| database.keyspace(space.name(), || keyspace_options(space));
         let handles = Keyspace::ALL.into_iter().map(open);
         handles.collect::<Result<_, _>>().map(Self)
     }
@@ -386,13 +386,13 @@ impl Keyspaces {
     }
 
     /// The size in bytes of the memtable that currently takes the keyspace's writes.
-    fn active_octets(&self, space: Keyspace) -> u64 {
+    fn active_memtable_bytes(&self, space: Keyspace) -> u64 {
         self.of(space).tree.active_memtable().size()
     }
 
     /// Whether the keyspace's active memtable has exceeded its size, and must be sealed for a flush.
-    fn is_full(&self, space: Keyspace) -> bool {
-        self.active_octets(space) > memtable_octets(space)
+    fn is_memtable_full(&self, space: Keyspace) -> bool {
+        self.active_memtable_bytes(space) > memtable_octets(space)
     }
 
     /// The number of sealed memtables of a keyspace, which wait for a flush.
@@ -414,7 +414,7 @@ const fn memtable_octets(space: Keyspace) -> u64 {
 }
 
 /// The fjall options with which a keyspace is created.
-fn options(space: Keyspace) -> KeyspaceCreateOptions {
+fn keyspace_options(space: Keyspace) -> KeyspaceCreateOptions {
     let levels = Leveled::default()
         .with_l0_threshold(COMPACTION_TRIGGER_TABLES)
         .with_table_target_size(TABLE_OCTETS);
@@ -444,7 +444,7 @@ fn options(space: Keyspace) -> KeyspaceCreateOptions {
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "it is given to map_err")]
-fn poisoned(error: fjall::Error) -> StoreError {
+fn poisoned_error(error: fjall::Error) -> StoreError {
     StoreError::Poisoned(error.to_string())
 }
 

@@ -28,7 +28,7 @@ pub(crate) fn key() -> Key {
     Key::new(Keyspace::Meta, KEY.to_vec())
 }
 
-pub(crate) fn write(sequence: u64) -> Write {
+pub(crate) fn build_write(sequence: u64) -> Write {
     let value = record::encode(&Sequence(sequence)).expect_or_default("a number can be encoded");
     (key(), Some(value))
 }

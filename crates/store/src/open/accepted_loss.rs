@@ -16,7 +16,7 @@ use crate::{
     disk,
     engine::{Engine, Group, StoreError},
     key::{Key, Keyspace},
-    layout::SHARD_MARKS,
+    layout::SHARD_MARKS_FOLDER,
     mark::Mark,
     rebuild::advance_counters,
     record::{self, Record},
@@ -99,7 +99,7 @@ impl AcceptedLoss {
     /// Whether this acceptance of a data loss applies to a node. It does if the node's file with the newest durable sequence
     /// number, at the path `mark`, was last written before the acceptance. A node that has committed commands since then did so
     /// in another copy of the database, and nobody has accepted the loss of that mail.
-    pub(super) fn covers(self, mark: &Path) -> io::Result<bool> {
+    pub(super) fn applies_to_node(self, mark: &Path) -> io::Result<bool> {
         let accepted_at = UNIX_EPOCH + Duration::from_millis(self.at);
         Ok(fs::metadata(mark)?.modified()? <= accepted_at + CLOCK_SKEW)
     }
@@ -107,11 +107,11 @@ impl AcceptedLoss {
     /// Applies this acceptance of a data loss to a node's data directory: lowers the saved sequence number, and deletes the
     /// search indexes and the saved sequence numbers of shards. The acceptance itself is saved last, so that a start after a kill
     /// repeats these steps.
-    pub(super) fn follow(self, dir: &Path, mark: &mut Mark) -> io::Result<()> {
+    pub(super) fn apply_to_data_directory(self, dir: &Path, mark: &mut Mark) -> io::Result<()> {
         // The search indexes contain the words of lost mail, and lack mail whose deletion was lost. They are rebuilt when
         // needed.
         disk::remove_dir_all(&dir.join(SEARCH_INDEX_FOLDER))?;
-        disk::remove_dir_all(&dir.join(SHARD_MARKS))?;
+        disk::remove_dir_all(&dir.join(SHARD_MARKS_FOLDER))?;
         mark.reset(self.sequence)?;
 
         let bytes = record::encode(&self).map_err(io::Error::other)?;

@@ -25,7 +25,7 @@ use crate::{
 
 /// Repairs the records that reserve tenant names and domain names ("claims"): deletes claims without an owner, and restores
 /// missing ones. No node may be running meanwhile. After a kill, the repair can be repeated.
-pub(super) fn repair(engine: &impl RemoteEngine) -> Result<(), StoreError> {
+pub(super) fn repair_name_claims(engine: &impl RemoteEngine) -> Result<(), StoreError> {
     let view = View::from(engine.snapshot());
     let holders = holders_of_names(&view)?;
     let mut writes = Vec::new();

@@ -9,7 +9,7 @@ use crate::{
     engine::{StoreError, remote::RemoteEngine, sequence},
     format::REMOTE_FORMAT,
     key::{Key, Keyspace},
-    layout::{FORMAT_TITLE, Layout, OpenError, SHARD_MARKS, refusal},
+    layout::{FORMAT_TITLE, Layout, OpenError, SHARD_MARKS_FOLDER, refusal_error},
     mark::Mark,
     options::Options,
     read::bucket::fingerprint,
@@ -31,7 +31,7 @@ pub fn check_dir(dir: &Path) -> Result<(), OpenError> {
     let format = Layout::of(dir).format;
     match disk::read_number(&format, FORMAT_TITLE) {
         Ok(REMOTE_FORMAT) => Ok(()),
-        Ok(_) => Err(refusal(
+        Ok(_) => Err(refusal_error(
             dir,
             "it has a store of its own: take a backup without store.postgres, and restore that with store.postgres and a \
              new data directory",
@@ -62,10 +62,10 @@ pub(crate) fn open<E: RemoteEngine>(
     let lock = layout.lock()?;
     check_dir(dir)?;
 
-    let unavailable = |error: StoreError| refusal(dir, error);
+    let unavailable = |error: StoreError| refusal_error(dir, error);
     if engine.get(&restoring_key()).map_err(unavailable)?.is_some() {
         let reason = "a restore into the database was interrupted; repeat it with an empty data directory";
-        return Err(refusal(dir, reason));
+        return Err(refusal_error(dir, reason));
     }
     let mut sequence = engine
         .get(&sequence::key())
@@ -88,10 +88,12 @@ pub(crate) fn open<E: RemoteEngine>(
     let recorded = AcceptedLoss::read_from_database(&engine).map_err(unavailable)?;
     let is_covered = promised == 0
         || recorded
-            .covers(&layout.mark)
+            .applies_to_node(&layout.mark)
             .map_err(OpenError::io(&layout.mark))?;
     if recorded.at > followed.at && is_covered {
-        recorded.follow(dir, &mut mark).map_err(OpenError::io(dir))?;
+        recorded
+            .apply_to_data_directory(dir, &mut mark)
+            .map_err(OpenError::io(dir))?;
         if promised > 0 {
             tracing::warn!("a loss of data was accepted on another node; continuing without the lost data");
         }
@@ -102,7 +104,7 @@ pub(crate) fn open<E: RemoteEngine>(
     // Instead, each shard is compared with its own saved sequence number before it is used.
     if View::from(engine.snapshot()).skip_unavailable().is_partial() {
         if options.accept_truncation {
-            return Err(refusal(
+            return Err(refusal_error(
                 dir,
                 "a loss can be accepted only while all shards answer",
             ));
@@ -118,7 +120,7 @@ pub(crate) fn open<E: RemoteEngine>(
             "{loss}; if that is the right database, continue without the lost data with \
              `angarium check store --accept-truncation` while all shards answer"
         );
-        return Err(refusal(dir, reason));
+        return Err(refusal_error(dir, reason));
     }
 
     // No single shard has lost commands. Now check whether the database as a whole has fewer commands than this data directory
@@ -136,7 +138,7 @@ pub(crate) fn open<E: RemoteEngine>(
             "the database has lost data, or is another one: {loss}; check store.postgres, or continue without the lost \
              data with `angarium check store --accept-truncation`"
         );
-        return Err(refusal(dir, reason));
+        return Err(refusal_error(dir, reason));
     }
 
     // The administrator's acceptance of a data loss is recorded even if no loss is known, because a new data directory cannot
@@ -144,11 +146,13 @@ pub(crate) fn open<E: RemoteEngine>(
     if options.accept_truncation {
         let has_shards = !engine.shard_sequences().is_empty();
         if has_shards {
-            super::claims::repair(&engine).map_err(unavailable)?;
+            super::claims::repair_name_claims(&engine).map_err(unavailable)?;
         }
 
         let accepted = AcceptedLoss::accept(&engine, followed, sequence).map_err(unavailable)?;
-        accepted.follow(dir, &mut mark).map_err(OpenError::io(dir))?;
+        accepted
+            .apply_to_data_directory(dir, &mut mark)
+            .map_err(OpenError::io(dir))?;
     }
     if let Some(age) = options.backup_age {
         advance_counters(&engine, age).map_err(unavailable)?;
@@ -184,7 +188,7 @@ pub(crate) fn open<E: RemoteEngine>(
 fn loss_in_shards(dir: &Path, engine: &impl RemoteEngine) -> Result<Option<String>, OpenError> {
     let mut losses = Vec::new();
     for (name, sequence) in engine.shard_sequences() {
-        let path = dir.join(SHARD_MARKS).join(&name);
+        let path = dir.join(SHARD_MARKS_FOLDER).join(&name);
         let promised = match Mark::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             read => read.map_err(OpenError::io(&path))?,
@@ -224,7 +228,7 @@ fn check_fingerprint(
     let path = dir.join(FINGERPRINT_FILE);
     match fs::read(&path) {
         Ok(known) if known == found.as_bytes() => Ok(None),
-        Ok(_) if !options.accept_truncation => Err(refusal(
+        Ok(_) if !options.accept_truncation => Err(refusal_error(
             dir,
             "the database is another one than this data directory was used with; check store.postgres, or use an empty data directory",
         )),

@@ -13,7 +13,7 @@ fn nothing_is_looked_up_if_the_first_value_needs_no_read() {
     for first in [None, range("a", 0, 1)] {
         assert_eq!(
             collect_uncached_ranges([first].into_iter().chain(unexpected()), |_| true),
-            Ranges::new()
+            RangesByFile::new()
         );
     }
 }
@@ -33,7 +33,7 @@ fn ranges_are_collected_by_file_up_to_a_limit() {
     ];
     assert_eq!(
         collect_uncached_ranges(values.into_iter(), |_| false),
-        Ranges::from(expected)
+        RangesByFile::from(expected)
     );
 }
 
@@ -42,9 +42,9 @@ fn the_kernel_takes_more_advice_than_a_ring_holds() {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, vec![0; 4 << 20]).unwrap();
     let offsets = (0..3 * u64::from(RING_ENTRIES)).map(|page| (page << 12, 100));
-    let ranges = Ranges::from([(file.path().to_owned(), offsets.collect())]);
+    let ranges = RangesByFile::from([(file.path().to_owned(), offsets.collect())]);
 
-    advise(&ranges).unwrap();
+    prefetch_with_fadvise(&ranges).unwrap();
     let has_io_uring = PrefetchMethod::io_uring().is_ok();
     assert_eq!(prefetch_with_io_uring(&ranges).is_ok(), has_io_uring);
     if !has_io_uring {

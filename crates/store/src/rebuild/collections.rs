@@ -49,7 +49,10 @@ impl Rebuild<'_> {
             {
                 Some(owner) => {
                     let shown = self.account_label(tenant, owner)?;
-                    (self.lost)(format!("the record of collection {} of {shown}", recovered(id)));
+                    (self.lost)(format!(
+                        "the record of collection {} of {shown}",
+                        recovered_name(id)
+                    ));
                     self.put(
                         &COLLECTIONS.related_key(&key),
                         &build_recovered_collection(owner, id, &item),
@@ -106,15 +109,15 @@ impl Rebuild<'_> {
             let other: Option<CollectionRow> =
                 self.get(&MailboxKey::new(tenant, owner, other).collection_key())?;
             if other.is_some_and(|other| other.name == row.name && other.kind.shares_names_with(row.kind)) {
-                row.name = recovered(id);
+                row.name = recovered_name(id);
                 (self.lost)(format!("which of two is {shown}: the other one is {}", row.name));
                 self.put(&key.collection_key(), &row)?;
             }
         }
 
-        self.change_list(tenant, owner, |list| list.own.insert(id))?;
+        self.change_collection_list(tenant, owner, |list| list.own.insert(id))?;
         for &grantee in row.shares.keys() {
-            self.change_list(tenant, grantee, |list| list.shared.insert((owner, id)))?;
+            self.change_collection_list(tenant, grantee, |list| list.shared.insert((owner, id)))?;
         }
 
         let state = self.rebuild_items(key, &shown)?;
@@ -125,7 +128,7 @@ impl Rebuild<'_> {
         self.put(&key.collection_state_key(), &state)
     }
 
-    fn change_list(
+    fn change_collection_list(
         &self,
         tenant: TenantId,
         account: AccountId,
@@ -175,7 +178,7 @@ impl Rebuild<'_> {
                 item.parent = TOP;
             }
             while self.has(&key.item_name_key(item.parent, &item.name))? {
-                item.name = format!("{}-{}", recovered(item.id), item.name);
+                item.name = format!("{}-{}", recovered_name(item.id), item.name);
             }
             if let Some(uid) = &item.uid
                 && self.has(&key.item_uid_key(uid))?
@@ -224,7 +227,7 @@ impl Rebuild<'_> {
     }
 }
 
-fn recovered(id: impl std::fmt::Display) -> String {
+fn recovered_name(id: impl std::fmt::Display) -> String {
     format!("recovered-{id}")
 }
 
@@ -238,7 +241,7 @@ fn build_recovered_collection(owner: AccountId, id: MailboxId, item: &Item) -> C
     CollectionRow {
         owner,
         kind,
-        name: recovered(id),
+        name: recovered_name(id),
         components: components.iter().map(ToString::to_string).collect(),
         properties: BTreeMap::new(),
         shares: BTreeMap::new(),

@@ -6,7 +6,7 @@ use message::{
     time::Timestamp,
 };
 
-use super::{Rebuild, advanced, impossible};
+use super::{Rebuild, advance_uid_validity, unexpected_error};
 use crate::{
     command::{DEFAULT_TENANT, DEFAULT_TENANT_NAME},
     engine::StoreError,
@@ -118,7 +118,7 @@ impl Rebuild<'_> {
         // belongs to one tenant.
         let invalid = format!("recovered-{}.invalid", tenant.get());
         let domain = domains.first().map_or(&*invalid, |(name, _)| name.as_str());
-        EmailAddress::parse(format!("recovered-{id}@{domain}").as_bytes()).map_err(impossible)
+        EmailAddress::parse(format!("recovered-{id}@{domain}").as_bytes()).map_err(unexpected_error)
     }
 
     pub(super) fn rebuild_directory(&self) -> Result<(), StoreError> {
@@ -258,7 +258,7 @@ impl Rebuild<'_> {
         let state = AccountState {
             usage: Usage::default(),
             mailboxes: 0,
-            next_uid_validity: advanced(state.next_uid_validity.max(created)),
+            next_uid_validity: advance_uid_validity(state.next_uid_validity.max(created)),
             ..state
         };
         self.put(&key, &state)
@@ -278,7 +278,7 @@ impl Rebuild<'_> {
         for row in MAILBOXES.records_of_all_tenants(&self.view())? {
             let (tenant, id, row) = row?;
             for (grantee, _) in
-                acl(&self.view(), MailboxKey::new(tenant, row.owner, id)).map_err(impossible)?
+                acl(&self.view(), MailboxKey::new(tenant, row.owner, id)).map_err(unexpected_error)?
             {
                 let key = mailbox::shared_mailboxes_key(tenant, grantee);
                 let mut shared: SharedMailboxes = self.get(&key)?.unwrap_or_default();
@@ -300,7 +300,7 @@ impl Rebuild<'_> {
         for row in SCRIPTS.records_of_all_tenants(&before)? {
             let (tenant, (account, name), _) = row?;
             let key = script::script_list_key(tenant, account);
-            let old = crate::read::script::script_list(&before, tenant, account).map_err(impossible)?;
+            let old = crate::read::script::script_list(&before, tenant, account).map_err(unexpected_error)?;
             let mut list: ScriptList = self.get(&key)?.unwrap_or_default();
             list.names.insert(name);
             list.active = old.active.filter(|active| list.names.contains(active));

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use invariant::Invariant;
 use message::id::{AccountId, MailboxId, TenantId};
 
-use super::{Rebuild, impossible};
+use super::{Rebuild, unexpected_error};
 use crate::{
     engine::StoreError,
     key::{
@@ -305,7 +305,7 @@ impl Rebuild<'_> {
             let recovered = mailbox::name(
                 tenant,
                 account,
-                &MailboxName::new(RECOVERED_NAME_PREFIX).map_err(impossible)?,
+                &MailboxName::new(RECOVERED_NAME_PREFIX).map_err(unexpected_error)?,
             );
             let recovered = NAMES.page(&view, recovered.into_range(), 1)?.rows;
             let Some(((_, old), named)) = recovered.first() else {
@@ -333,5 +333,5 @@ fn new_mailbox(name: MailboxName, keys: MailboxKey) -> Mailbox {
 }
 
 fn recovered_name(mailbox: MailboxId) -> Result<MailboxName, StoreError> {
-    MailboxName::new(&format!("{RECOVERED_NAME_PREFIX}{mailbox}")).map_err(impossible)
+    MailboxName::new(&format!("{RECOVERED_NAME_PREFIX}{mailbox}")).map_err(unexpected_error)
 }

@@ -94,7 +94,7 @@ impl Store {
             engine.get(&lost_legal_holds_marker_key())?.is_some(),
             lost,
         )?;
-        let sequence = sequence::write(self.statistics().sequence);
+        let sequence = sequence::build_write(self.statistics().sequence);
         engine.write(Group::new(
             vec![
                 (unrepaired_key(), None),

@@ -17,7 +17,7 @@ use crate::{
     blob::{
         EncryptionError, MasterKeySource,
         cipher::AesKey,
-        key_changes::impossible,
+        key_changes::unexpected_encoding_error,
         keyring::{self, KeyRecords},
     },
     disk,
@@ -49,7 +49,7 @@ impl Record for KeyFile {
 impl KeyFile {
     /// Whether the key file belongs to this store. It does not if it is left from a store whose encryption was turned on at
     /// another time.
-    pub(crate) fn is_of(&self, store: KeyRecords<'_>) -> Result<bool, StoreError> {
+    pub(crate) fn belongs_to_store(&self, store: KeyRecords<'_>) -> Result<bool, StoreError> {
         Ok(match read_intact(store, &mark())? {
             Some(stored) => self.0.get(&mark()) == Some(&stored),
             None => store(&sealed_marker_key())?.is_some(),
@@ -91,15 +91,15 @@ pub(crate) fn update(core: &Core) -> io::Result<()> {
 
     let _updating = UPDATING.lock();
     let old = read(dir).unwrap_or_default();
-    let new = updated(&old, &store).map_err(io::Error::other)?;
+    let new = build_updated_key_file(&old, &store).map_err(io::Error::other)?;
     if new == old {
         return Ok(());
     }
     new.write(dir)
 }
 
-fn updated(old: &KeyFile, store: KeyRecords<'_>) -> Result<KeyFile, StoreError> {
-    let mut new = if old.is_of(store)? {
+fn build_updated_key_file(old: &KeyFile, store: KeyRecords<'_>) -> Result<KeyFile, StoreError> {
+    let mut new = if old.belongs_to_store(store)? {
         old.clone()
     } else {
         KeyFile::default()
@@ -126,12 +126,12 @@ pub fn sealer(dir: &Path, master: Option<&MasterKeySource>) -> Result<Sealer, En
 /// Regains access to an encrypted data directory: decrypts the root key in the key file with `known`, which is the recovery key
 /// or the previous master key, and encrypts it with the new master key `master`.
 pub fn recover(dir: &Path, master: Option<&MasterKeySource>, known: &str, now: Timestamp) -> io::Result<()> {
-    recovered(dir, master, known, now)
+    build_recovered_key_file(dir, master, known, now)
         .map_err(io::Error::other)?
         .write(dir)
 }
 
-fn recovered(
+fn build_recovered_key_file(
     dir: &Path,
     master: Option<&MasterKeySource>,
     known: &str,
@@ -151,7 +151,7 @@ fn recovered(
     )?;
     file.0.insert(
         entry_key(RECOVERED_ENTRY_NAME),
-        record::encode(&wrapped).map_err(impossible)?,
+        record::encode(&wrapped).map_err(unexpected_encoding_error)?,
     );
     Ok(file)
 }

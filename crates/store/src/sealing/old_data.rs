@@ -10,7 +10,7 @@ use super::needs_encryption;
 use crate::{
     blob::{
         BucketError, EncryptionError, LoadedObject, OBJECTS_AT_ONCE, chunk,
-        key_changes::{build_encryption_marker_command, impossible},
+        key_changes::{build_encryption_marker_command, unexpected_encoding_error},
     },
     command::{Command, Offload, Proposal},
     engine::StoreError,
@@ -26,9 +26,9 @@ use crate::{
 };
 
 /// How many bytes of old data one step of the encryption pass reads. Deliveries wait while the committer rewrites that much data.
-const STEP_BYTES: u64 = 1 << 20;
+const BYTES_PER_ENCRYPTION_STEP: u64 = 1 << 20;
 /// The bytes that each record counts in addition to its value, when the work of one step of encrypting old data is measured
-/// against `STEP_BYTES`.
+/// against `BYTES_PER_ENCRYPTION_STEP`.
 const RECORD_OVERHEAD_BYTES: u64 = 512;
 /// A step of encrypting old data is refused unless the disk has room for this many bytes of new mail.
 const MIN_FREE_DISK_BYTES_FOR_STEP: u64 = 64 << 20;
@@ -59,7 +59,7 @@ pub struct OldData {
 }
 
 #[derive(Default)]
-struct Page {
+struct DataToEncrypt {
     keys: Vec<Key>,
     objects: Vec<StoredObject>,
     bytes: u64,
@@ -90,7 +90,7 @@ impl OldData {
             return Ok(0);
         };
 
-        let page = Page::read(store, range)?;
+        let page = DataToEncrypt::read(store, range)?;
         if !page.keys.is_empty() {
             if store.space(MIN_FREE_DISK_BYTES_FOR_STEP) == Space::Low {
                 return Err(StoreError::Full.into());
@@ -107,7 +107,7 @@ impl OldData {
     }
 }
 
-impl Page {
+impl DataToEncrypt {
     fn read(store: &Store, range: &KeyRange) -> Result<Self, StoreError> {
         let view = store.snapshot();
         let mut page = Self::default();
@@ -126,7 +126,7 @@ impl Page {
                 page.keys.push(key);
             }
 
-            if page.bytes >= STEP_BYTES || page.objects.len() == OBJECTS_AT_ONCE {
+            if page.bytes >= BYTES_PER_ENCRYPTION_STEP || page.objects.len() == OBJECTS_AT_ONCE {
                 page.rest = Some(range.clone().after(Some(&name)));
                 break;
             }
@@ -189,7 +189,7 @@ fn encrypted_copy(
         .map(|(number, stored)| chunk::encrypt(stored, key, (name.tenant, name.blob, *number)));
     let chunks = chunks.collect::<Result<_, _>>()?;
 
-    let content = record::encode(&ObjectContent { blob, chunks }).map_err(impossible)?;
+    let content = record::encode(&ObjectContent { blob, chunks }).map_err(unexpected_encoding_error)?;
     Ok(Some(LoadedObject::new(
         ObjectName { upload, ..name },
         blob,

@@ -106,5 +106,5 @@ pub fn read_sequence(value: Option<Bytes>) -> Result<u64, StoreError> {
 /// The write that sets a shard's sequence number.
 #[must_use]
 pub fn write_sequence(sequence: u64) -> Write {
-    sequence::write(sequence)
+    sequence::build_write(sequence)
 }

@@ -9,7 +9,7 @@ use std::io;
 use super::ShardLink;
 use crate::{
     disk,
-    layout::{Layout, SHARD_MARKS},
+    layout::{Layout, SHARD_MARKS_FOLDER},
     mark::Mark,
 };
 
@@ -48,7 +48,7 @@ impl ShardLink {
             return Ok(ShardMark::default());
         };
 
-        let folder = data.join(SHARD_MARKS);
+        let folder = data.join(SHARD_MARKS_FOLDER);
         disk::create_dir_all(&folder, 0o700)?;
         let (file, sequence) = Mark::open(&folder.join(shard))?;
         Ok(ShardMark {

@@ -13,7 +13,7 @@ use crate::{
 
 /// The free disk space in bytes that [`Store::scrub`] needs to erase old plain-text data. To force the engine to begin a new
 /// journal, that method fills the current journal with dummy values.
-const SCRUB_BYTES: u64 = 192 << 20;
+const MIN_FREE_BYTES_FOR_SCRUB: u64 = 192 << 20;
 
 /// The marker file that says that [`Store::scrub`] has erased all old plain-text data. It is in the engine's folder, so that it
 /// vanishes when a node replaces its store.
@@ -37,7 +37,7 @@ impl Store {
         if !view.is_encrypted()? {
             return Ok(());
         }
-        view.keyring.check(&|key| view.get(key))
+        view.keyring.check_master_key(&|key| view.get(key))
     }
 
     /// Returns the cipher that encrypts the records of this store, and other files in its data directory; `None` if the store
@@ -75,7 +75,7 @@ impl Store {
         let (Some(dir), Some(gauge)) = (&core.keyring.dir, &core.gauge) else {
             return Ok(());
         };
-        if self.space(SCRUB_BYTES) == Space::Low {
+        if self.space(MIN_FREE_BYTES_FOR_SCRUB) == Space::Low {
             return Err(StoreError::Full);
         }
 

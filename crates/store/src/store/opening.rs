@@ -160,7 +160,7 @@ impl Store {
         };
 
         let owners = webhook::owners(&engine.snapshot().into());
-        let keyring = Arc::new(Keyring::of(&*engine, dir).map_err(std::io::Error::other)?);
+        let keyring = Arc::new(Keyring::load_from_engine(&*engine, dir).map_err(std::io::Error::other)?);
         let core = Arc::new(Core {
             engine,
             queue: Arc::new(Queue::new(&options)),

@@ -1,6 +1,6 @@
 //! Checks the records of S3 objects, and the objects in the bucket.
 
-use super::{Finding, MessageStep, Stop, StoreCheck};
+use super::{Finding, MessageStep, StopReason, StoreCheck};
 use crate::{
     blob::{BlobError, Bucket, BucketError, OBJECTS_AT_ONCE},
     key::{
@@ -17,18 +17,18 @@ const OBJECT_COUNTS_LABEL: &str = "the numbers of objects";
 const OBJECT_SIZES_LABEL: &str = "the sizes of objects";
 
 impl StoreCheck<'_> {
-    pub(super) fn check_objects(&mut self) -> Result<(), Stop> {
+    pub(super) fn check_objects(&mut self) -> Result<(), StopReason> {
         self.check_table(&OBJECTS, |check, key, tenant, (id, _), object| {
-            check.expect(
+            check.report_unless(
                 key,
                 bucket::used_object_key(&object.name) == *key,
                 "the object belongs to another message",
             );
             for chunk in object.chunks() {
-                check.count("chunks", &blob::chunk(tenant, id, chunk), -1);
+                check.count_in_checksum("chunks", &blob::chunk(tenant, id, chunk), -1);
             }
-            check.count(OBJECT_COUNTS_LABEL, &bucket::usage_key(), 1);
-            check.count(OBJECT_SIZES_LABEL, &bucket::usage_key(), object.octets.into());
+            check.count_in_checksum(OBJECT_COUNTS_LABEL, &bucket::usage_key(), 1);
+            check.count_in_checksum(OBJECT_SIZES_LABEL, &bucket::usage_key(), object.octets.into());
             Ok(())
         })?;
         self.check_table(&BUCKET_USAGE, |check, key, _, (), usage| {
@@ -38,7 +38,7 @@ impl StoreCheck<'_> {
         })?;
         self.check_table(&UNUSED_OBJECTS, |check, key, _, _, name| {
             let used: Option<StoredObject> = undamaged(check.view, &bucket::used_object_key(&name))?;
-            check.expect(
+            check.report_unless(
                 key,
                 used.is_none_or(|used| used.name != name),
                 "the object to delete is in use",

@@ -18,7 +18,7 @@ use crate::{
 
 /// The size in bytes that is assumed for a message whose data is in the S3 bucket, and is therefore not read. It counts towards
 /// the amount of work in one step of the check.
-const OBJECT_RECORD_OCTETS: u64 = 512;
+const ASSUMED_BYTES_PER_BUCKET_MESSAGE: u64 = 512;
 
 /// The result of one step in a check of message data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub fn verify_messages(
             step.messages += 1;
             // Each message counts for at least one byte, because even an empty message takes time.
             step.octets += match object(view, tenant, id, 0)? {
-                Some(_) => OBJECT_RECORD_OCTETS,
+                Some(_) => ASSUMED_BYTES_PER_BUCKET_MESSAGE,
                 None => row.octets + 1,
             };
             match verify_blob(view, tenant, &row.blob(id)) {
@@ -133,7 +133,7 @@ pub(crate) fn read_blob(
             }
             Err(BlobError::Encryption(error)) => {
                 locked = Some(error);
-                chunk::head(&stored).map_or(0, |(_, length)| length)
+                chunk::verify_and_read_header(&stored).map_or(0, |(_, length)| length)
             }
             Err(error) => return Err(error),
         } as u64;

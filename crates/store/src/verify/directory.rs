@@ -2,7 +2,7 @@
 
 use message::{address::DomainName, id::TenantId};
 
-use super::{Stop, StoreCheck};
+use super::{StopReason, StoreCheck};
 use crate::{
     key::{
         Key,
@@ -37,54 +37,54 @@ impl StoreCheck<'_> {
         self.report(Some(key), problem, false);
     }
 
-    pub(super) fn check_directory(&mut self) -> Result<(), Stop> {
+    pub(super) fn check_directory(&mut self) -> Result<(), StopReason> {
         self.check_table(&TENANTS, |check, _, tenant, (), row| {
-            check.add("names of tenants", &directory::tenant_name(&row.name), &tenant, 1);
-            check.count("tenants", &mailbox::tenant_state(tenant), 1);
+            check.add_to_checksum("names of tenants", &directory::tenant_name(&row.name), &tenant, 1);
+            check.count_in_checksum("tenants", &mailbox::tenant_state(tenant), 1);
             Ok(())
         })?;
         self.check_table(&TENANT_NAMES, |check, key, _, _, row| {
-            check.add("names of tenants", key, &row.tenant, -1);
+            check.add_to_checksum("names of tenants", key, &row.tenant, -1);
             Ok(())
         })?;
         self.check_table(&TENANT_STATES, |check, key, _, (), row| {
-            check.count("tenants", key, -1);
+            check.count_in_checksum("tenants", key, -1);
             check.subtract_stored("numbers of accounts", key, row.accounts);
             check.subtract_stored("numbers of domains", key, row.domains);
             check.add_usage("usages of tenants", key, row.usage, -1);
             Ok(())
         })?;
         self.check_table(&DOMAINS, |check, key, tenant, name, row| {
-            check.expect(key, row.name == name, "the domain has another name");
-            check.add("names of domains", &directory::domain_name(&name), &tenant, 1);
-            check.count("numbers of domains", &mailbox::tenant_state(tenant), 1);
+            check.report_unless(key, row.name == name, "the domain has another name");
+            check.add_to_checksum("names of domains", &directory::domain_name(&name), &tenant, 1);
+            check.count_in_checksum("numbers of domains", &mailbox::tenant_state(tenant), 1);
             check.subtract_stored("numbers of addresses", key, row.addresses);
             check.check_domain_claim(key, tenant, &name);
             Ok(())
         })?;
         self.check_table(&DOMAIN_NAMES, |check, key, _, _, row| {
-            check.add("names of domains", key, &row.tenant, -1);
+            check.add_to_checksum("names of domains", key, &row.tenant, -1);
             Ok(())
         })?;
         self.check_table(&ACCOUNTS, |check, _, tenant, id, row| {
             let address = directory::address(tenant, &row.address.lookup_key());
-            check.add("addresses of accounts", &address, &(id, &row.address), 1);
-            check.count("accounts", &mailbox::account_state(tenant, id), 1);
-            check.count("numbers of accounts", &mailbox::tenant_state(tenant), 1);
+            check.add_to_checksum("addresses of accounts", &address, &(id, &row.address), 1);
+            check.count_in_checksum("accounts", &mailbox::account_state(tenant, id), 1);
+            check.count_in_checksum("numbers of accounts", &mailbox::tenant_state(tenant), 1);
             Ok(())
         })?;
         self.check_table(&DELETED_ACCOUNTS, |check, _, tenant, id, _| {
-            check.count("accounts", &mailbox::account_state(tenant, id), 1);
+            check.count_in_checksum("accounts", &mailbox::account_state(tenant, id), 1);
             Ok(())
         })?;
         self.check_table(&ADDRESSES, |check, key, tenant, lookup_key, row| {
             let is_same = row.address.lookup_key() == lookup_key;
-            check.expect(key, is_same, "the address is another one");
+            check.report_unless(key, is_same, "the address is another one");
             if let Some(name) = row.address.domain().name() {
-                check.count("numbers of addresses", &directory::domain(tenant, name), 1);
+                check.count_in_checksum("numbers of addresses", &directory::domain(tenant, name), 1);
             }
             if let AddressOwner::Account(id) = row.owner {
-                check.add("addresses of accounts", key, &(id, &row.address), -1);
+                check.add_to_checksum("addresses of accounts", key, &(id, &row.address), -1);
             }
             Ok(())
         })

@@ -2,7 +2,7 @@
 
 use message::id::{MailboxId, TenantId};
 
-use super::{Stop, StoreCheck};
+use super::{StopReason, StoreCheck};
 use crate::{
     key::{
         Key, TableId, blob,
@@ -24,7 +24,7 @@ use crate::{
     },
 };
 
-const DELETED: &str = "numbers of messages with \\Deleted";
+const DELETED_COUNTS_LABEL: &str = "numbers of messages with \\Deleted";
 
 /// The facts about a mailbox that are needed to check its messages.
 #[derive(Clone, Copy)]
@@ -41,17 +41,17 @@ pub(super) struct MailboxContext {
 }
 
 impl StoreCheck<'_> {
-    pub(super) fn check_mailboxes(&mut self) -> Result<(), Stop> {
+    pub(super) fn check_mailboxes(&mut self) -> Result<(), StopReason> {
         self.check_table(&ACCOUNT_STATES, |check, key, tenant, _, row| {
-            check.count("accounts", key, -1);
+            check.count_in_checksum("accounts", key, -1);
             check.subtract_stored("numbers of mailboxes", key, row.mailboxes);
             check.add_usage("usages of accounts", key, row.usage, -1);
             check.add_usage("usages of tenants", &mailbox::tenant_state(tenant), row.usage, 1);
             Ok(())
         })?;
         self.check_table(&NAMES, |check, key, tenant, (account, _), row| {
-            check.add("names of mailboxes", key, &row.mailbox, -1);
-            check.count(
+            check.add_to_checksum("names of mailboxes", key, &row.mailbox, -1);
+            check.count_in_checksum(
                 "numbers of mailboxes",
                 &mailbox::account_state(tenant, account),
                 1,
@@ -60,28 +60,28 @@ impl StoreCheck<'_> {
         })?;
         self.check_table(&MAILBOXES, |check, key, tenant, id, row| {
             let keys = MailboxKey::new(tenant, row.owner, id);
-            check.expect(key, keys.mailbox() == *key, "the mailbox has another owner");
-            check.add(
+            check.report_unless(key, keys.mailbox() == *key, "the mailbox has another owner");
+            check.add_to_checksum(
                 "names of mailboxes",
                 &mailbox::name(tenant, row.owner, &row.name),
                 &id,
                 1,
             );
-            check.count("mailboxes", &keys.state(), 1);
+            check.count_in_checksum("mailboxes", &keys.state(), 1);
             Ok(())
         })?;
         self.check_table(&STATES, |check, key, tenant, _, row| {
             let account_key = mailbox::account_state(tenant, row.owner);
-            check.count("mailboxes", key, -1);
+            check.count_in_checksum("mailboxes", key, -1);
             check.subtract_stored("numbers of unseen messages", key, row.unseen);
-            check.subtract_stored(DELETED, key, row.deleted);
+            check.subtract_stored(DELETED_COUNTS_LABEL, key, row.deleted);
             check.subtract_stored("numbers of expunged messages", key, row.vanished);
             check.add_usage("usages of mailboxes", key, row.usage, -1);
             check.add_usage("usages of accounts", &account_key, row.usage, 1);
             if let Some(account) = undamaged::<AccountState>(check.view, &account_key)? {
                 let is_behind =
                     row.highest_modseq <= account.modseq && row.uid_validity < account.next_uid_validity;
-                check.expect(key, is_behind, "MODSEQ or UIDVALIDITY is ahead of the account's");
+                check.report_unless(key, is_behind, "MODSEQ or UIDVALIDITY is ahead of the account's");
             }
             Ok(())
         })?;
@@ -89,7 +89,7 @@ impl StoreCheck<'_> {
             let is_there = check
                 .find_mailbox(tenant, key)?
                 .is_some_and(|owner| owner.state.is_some());
-            check.expect(key, is_there, "the mailbox does not exist");
+            check.report_unless(key, is_there, "the mailbox does not exist");
             Ok(())
         })?;
         self.check_table(&TOMBSTONES, |check, key, _, _, row| {
@@ -99,7 +99,7 @@ impl StoreCheck<'_> {
         })
     }
 
-    pub(super) fn check_properties(&mut self) -> Result<(), Stop> {
+    pub(super) fn check_properties(&mut self) -> Result<(), StopReason> {
         self.check_scripts()?;
         self.check_table(&SUBSCRIPTIONS, |check, key, _, _, _| {
             check.require_owner(key, &ACCOUNT_STATES)
@@ -121,7 +121,7 @@ impl StoreCheck<'_> {
         self.check_table(&ACLS, |check, key, tenant, _, row| {
             for grantee in row.0.into_keys() {
                 if grantee == ANYONE || check.view.has(&mailbox::account_state(tenant, grantee))? {
-                    check.add("indexes of shared mailboxes", key, &grantee, 1);
+                    check.add_to_checksum("indexes of shared mailboxes", key, &grantee, 1);
                 }
             }
             check.require_owner(key, &STATES)
@@ -130,7 +130,7 @@ impl StoreCheck<'_> {
             for (owner, id) in row.0 {
                 let keys = MailboxKey::new(tenant, owner, id);
                 if check.view.has(&keys.state())? {
-                    check.add("indexes of shared mailboxes", &keys.acl_key(), &grantee, -1);
+                    check.add_to_checksum("indexes of shared mailboxes", &keys.acl_key(), &grantee, -1);
                 }
             }
             if grantee == ANYONE {
@@ -140,18 +140,18 @@ impl StoreCheck<'_> {
         })
     }
 
-    fn check_scripts(&mut self) -> Result<(), Stop> {
+    fn check_scripts(&mut self) -> Result<(), StopReason> {
         self.check_table(&MAIL_RULES, |check, key, _, _, _| {
             check.require_owner(key, &ACCOUNT_STATES)
         })?;
         self.check_table(&SCRIPT_LISTS, |check, key, _, _, row| {
             row.names
                 .iter()
-                .for_each(|name| check.add("lists of scripts", key, name, 1));
+                .for_each(|name| check.add_to_checksum("lists of scripts", key, name, 1));
             check.require_owner(key, &ACCOUNT_STATES)
         })?;
         self.check_table(&SCRIPTS, |check, _, tenant, (account, name), _| {
-            check.add(
+            check.add_to_checksum(
                 "lists of scripts",
                 &script::script_list_key(tenant, account),
                 &name,
@@ -162,9 +162,9 @@ impl StoreCheck<'_> {
     }
 
     /// Reports a record whose account or mailbox has no record in the table `owners`.
-    pub(super) fn require_owner(&mut self, key: &Key, owners: &TableId) -> Result<(), Stop> {
+    pub(super) fn require_owner(&mut self, key: &Key, owners: &TableId) -> Result<(), StopReason> {
         let exists = self.view.has(&owners.related_key(key))?;
-        self.expect(key, exists, "its account or mailbox does not exist");
+        self.report_unless(key, exists, "its account or mailbox does not exist");
         Ok(())
     }
 
@@ -174,24 +174,24 @@ impl StoreCheck<'_> {
         tenant: TenantId,
         (_, uid): (MailboxId, Uid),
         row: MailboxMessage,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), StopReason> {
         self.count_reference(tenant, row.blob());
         let Some(owner) = self.find_mailbox(tenant, key)? else {
             return Ok(());
         };
 
         let summary_key = owner.key.summary(uid);
-        self.count("summaries of messages", &summary_key, 1);
+        self.count_in_checksum("summaries of messages", &summary_key, 1);
         let summary: Option<MessageSummary> = undamaged(self.view, &summary_key)?;
         let blob: Option<BlobRow> = undamaged(self.view, &blob::blob(tenant, row.blob()))?;
         if let Some((summary, blob)) = summary.zip(blob) {
             let size = blob.octets.saturating_add(summary.prefix.len() as u64);
-            self.expect(key, row.size == size, "the message has another size");
+            self.report_unless(key, row.size == size, "the message has another size");
         }
 
         if row.modseq != row.appended {
             let entry = owner.key.changed(row.modseq, uid);
-            self.count("entries of the index of changed messages", &entry, 1);
+            self.count_in_checksum("entries of the index of changed messages", &entry, 1);
         }
 
         // A message with a higher UID was normally appended at a higher MODSEQ. The exception is a migration from another server,
@@ -201,30 +201,30 @@ impl StoreCheck<'_> {
             .state
             .is_none_or(|state| owner.newest <= state.vanished_floor);
         let is_newer = owner.newest < row.appended || was_placed;
-        self.expect(key, is_newer, "MODSEQ at append does not grow with the UID");
+        self.report_unless(key, is_newer, "MODSEQ at append does not grow with the UID");
         self.mailbox = Some(MailboxContext {
             newest: row.appended,
             ..owner
         });
 
         let Some(state) = owner.state else {
-            self.count("numbers of deleted messages", &owner.key.tombstone(), 1);
+            self.count_in_checksum("numbers of deleted messages", &owner.key.tombstone(), 1);
             return Ok(());
         };
         let is_behind = uid < state.uid_next && row.modseq <= state.highest_modseq;
-        self.expect(key, is_behind, "UID or MODSEQ is ahead of the mailbox's");
+        self.report_unless(key, is_behind, "UID or MODSEQ is ahead of the mailbox's");
         let is_numbered = row
             .flags
             .keywords()
             .last()
             .is_none_or(|&last| usize::from(last) < owner.keywords);
-        self.expect(key, is_numbered, "the message has an unknown keyword");
+        self.report_unless(key, is_numbered, "the message has an unknown keyword");
         let is_counted = row.document < owner.next_document;
-        self.expect(key, is_counted, "the document id is ahead of the account's");
+        self.report_unless(key, is_counted, "the document id is ahead of the account's");
         let unseen = row.flags.system.unseen();
         let deleted = row.flags.system.deleted();
-        self.count("numbers of unseen messages", &owner.key.state(), unseen.into());
-        self.count(DELETED, &owner.key.state(), deleted.into());
+        self.count_in_checksum("numbers of unseen messages", &owner.key.state(), unseen.into());
+        self.count_in_checksum(DELETED_COUNTS_LABEL, &owner.key.state(), deleted.into());
         self.add_usage(
             "usages of mailboxes",
             &owner.key.state(),
@@ -234,13 +234,13 @@ impl StoreCheck<'_> {
         Ok(())
     }
 
-    pub(super) fn check_message_indexes(&mut self) -> Result<(), Stop> {
+    pub(super) fn check_message_indexes(&mut self) -> Result<(), StopReason> {
         self.check_table(&SUMMARIES, |check, key, _, _, _| {
-            check.count("summaries of messages", key, -1);
+            check.count_in_checksum("summaries of messages", key, -1);
             Ok(())
         })?;
         self.check_table(&CHANGED, |check, key, _, _, _| {
-            check.count("entries of the index of changed messages", key, -1);
+            check.count_in_checksum("entries of the index of changed messages", key, -1);
             Ok(())
         })?;
         self.check_table(&VANISHED, |check, key, tenant, _, row| {
@@ -250,14 +250,14 @@ impl StoreCheck<'_> {
                 last = end;
                 is_next
             });
-            check.expect(key, is_ascending, "the UIDs are not in order");
+            check.report_unless(key, is_ascending, "the UIDs are not in order");
             if let Some(MailboxContext { key, state, .. }) = check.find_mailbox(tenant, key)? {
                 let counter = if state.is_some() {
                     key.state()
                 } else {
                     key.tombstone()
                 };
-                check.count("numbers of expunged messages", &counter, 1);
+                check.count_in_checksum("numbers of expunged messages", &counter, 1);
             }
             Ok(())
         })
@@ -265,7 +265,7 @@ impl StoreCheck<'_> {
 
     /// Looks up the mailbox of a record whose key begins with a mailbox id, and reports the record if that mailbox does not
     /// exist.
-    fn find_mailbox(&mut self, tenant: TenantId, key: &Key) -> Result<Option<MailboxContext>, Stop> {
+    fn find_mailbox(&mut self, tenant: TenantId, key: &Key) -> Result<Option<MailboxContext>, StopReason> {
         let state_key = STATES.related_key(key);
         let Some((_, id)) = STATES.parse(&state_key.bytes) else {
             return Ok(None);
@@ -283,7 +283,7 @@ impl StoreCheck<'_> {
             None => undamaged(self.view, &mailbox::tombstone(tenant, id))?
                 .map(|rest: MailboxTombstone| rest.owner),
         };
-        self.expect(key, account.is_some(), "the mailbox does not exist");
+        self.report_unless(key, account.is_some(), "the mailbox does not exist");
         let Some(account) = account else {
             self.mailbox = None;
             return Ok(None);

@@ -35,7 +35,7 @@ fn runs_of(raw: &[u8]) -> Vec<(usize, usize)> {
     assert!(unpack(&packed, raw.len()).unwrap() == raw);
     assert!(packed.len() < raw.len());
 
-    let (layout, _) = postcard::take_from_bytes::<Layout>(&packed).unwrap();
+    let (layout, _) = postcard::take_from_bytes::<PackedChunkLayout>(&packed).unwrap();
     layout.runs.iter().map(|run| (run.width, run.lines)).collect()
 }
 
@@ -185,8 +185,8 @@ proptest! {
         parts in prop::collection::vec(any::<u8>(), 0..200),
         length in 0..300_usize,
     ) {
-        let run = Run { text_before: numbers[0], width: numbers[1], lines: numbers[2], line_end: LineEnd::Lf };
-        let layout = Layout { runs: vec![run], stored_text_bytes: numbers[3] };
+        let run = Base64Run { text_before: numbers[0], width: numbers[1], lines: numbers[2], line_end: LineEnd::Lf };
+        let layout = PackedChunkLayout { runs: vec![run], stored_text_bytes: numbers[3] };
         let packed = [postcard::to_vec(&layout).unwrap(), parts].concat();
         prop_assert!(unpack(&packed, length).is_none_or(|raw| raw.len() == length));
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{count_flags, delete_change_index_entry};
+use super::{delete_change_index_entry, update_flag_counts};
 use crate::{
     apply::{
         Change, Expunged, Outcome, Rejected, Transaction,
@@ -42,7 +42,7 @@ pub struct Expunge {
 impl Expunge {
     pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
         let kept = find_kept_mailbox(&self.mailbox, tx)?;
-        self.remove(kept.as_ref(), tx)
+        self.remove_messages(kept.as_ref(), tx)
     }
 
     /// Expunges the messages without keeping them for a later undelete. This is for messages that were moved elsewhere, or that
@@ -51,10 +51,14 @@ impl Expunge {
         &self,
         tx: &mut Transaction<'_>,
     ) -> Result<Outcome, Rejected> {
-        self.remove(None, tx)
+        self.remove_messages(None, tx)
     }
 
-    fn remove(&self, kept: Option<&KeptMailbox>, tx: &mut Transaction<'_>) -> Result<Outcome, Rejected> {
+    fn remove_messages(
+        &self,
+        kept: Option<&KeptMailbox>,
+        tx: &mut Transaction<'_>,
+    ) -> Result<Outcome, Rejected> {
         check_limit("messages", self.uids.len(), MAX_EXPUNGED)?;
         let key = &self.mailbox;
         let account_key = account_state(key.tenant, key.account);
@@ -71,7 +75,7 @@ impl Expunge {
                 continue;
             }
             removed = removed.plus(Usage::of_message(message.size));
-            count_flags(&mut mailbox, Some(message.flags.system), None);
+            update_flag_counts(&mut mailbox, Some(message.flags.system), None);
             remove_message(key, uid, &message, kept, tx)?;
             messages.push(VanishedMessage::from_message(uid, &message));
         }

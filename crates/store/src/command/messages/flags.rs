@@ -3,7 +3,7 @@
 use message::{id::AccountId, mailbox::FlagChange};
 use serde::{Deserialize, Serialize};
 
-use super::{count_flags, delete_change_index_entry, number_keywords, resolve_uids};
+use super::{delete_change_index_entry, number_keywords, resolve_uids, update_flag_counts};
 use crate::{
     apply::{
         Change, FlagsChanged, Outcome, Rejected, Transaction,
@@ -132,7 +132,7 @@ impl ChangeFlags {
             if message.flags.system.deleted() {
                 deleted.push(VanishedMessage::from_message(uid, &message));
             }
-            count_flags(&mut mailbox, Some(message.flags.system), Some(flags.system));
+            update_flag_counts(&mut mailbox, Some(message.flags.system), Some(flags.system));
             delete_change_index_entry(key, uid, &message, tx);
             message.flags = flags;
             message.modseq = modseq;

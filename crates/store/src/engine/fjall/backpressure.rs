@@ -33,7 +33,7 @@ const MAX_MEMTABLE_GROWTH_FACTOR: u64 = 2;
 /// The interval at which a waiting writer checks whether it may continue.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// A writer that waits longer than this logs a warning.
-const LONG_WAIT: Duration = Duration::from_secs(1);
+const WAIT_WARNING_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// Makes writers wait before the queue of fjall's worker thread is full. It counts the requests to rotate a memtable that may be
 /// in that queue.
@@ -65,7 +65,7 @@ impl Backpressure {
                 return Ok(false);
             }
             self.waiting.store(true, Release);
-            if !is_logged && began.elapsed() > LONG_WAIT {
+            if !is_logged && began.elapsed() > WAIT_WARNING_THRESHOLD {
                 tracing::warn!("commits wait for a compaction");
                 is_logged = true;
             }
@@ -84,7 +84,7 @@ impl Backpressure {
     pub(super) fn count_rotation_requests(&self, keyspaces: &Keyspaces) {
         let full = Keyspace::ALL
             .iter()
-            .filter(|&&space| keyspaces.is_full(space))
+            .filter(|&&space| keyspaces.is_memtable_full(space))
             .count();
         if full > 0 {
             self.requests.fetch_add(full, AcqRel);
@@ -93,7 +93,7 @@ impl Backpressure {
 
     /// Whether a write is currently blocked, waiting for fjall's worker thread to catch up.
     #[cfg(test)]
-    pub(super) fn waits(&self) -> bool {
+    pub(super) fn is_writer_waiting(&self) -> bool {
         self.waiting.load(Acquire)
     }
 
@@ -101,14 +101,16 @@ impl Backpressure {
     /// whether the next batch may be written.
     fn make_room(&self, database: &Database, keyspaces: &Keyspaces) -> Result<bool, fjall::Error> {
         for space in Keyspace::ALL {
-            if keyspaces.is_full(space) && keyspaces.sealed_memtables(space) < MAX_SEALED_MEMTABLES {
+            if keyspaces.is_memtable_full(space) && keyspaces.sealed_memtables(space) < MAX_SEALED_MEMTABLES {
                 keyspaces.of(space).rotate_memtable()?;
             }
         }
 
         // Each request to rotate a full memtable makes fjall's worker thread queue a flush. So if no flush is pending and no
         // memtable is full, the worker has handled all rotation requests.
-        let full = Keyspace::ALL.iter().any(|&space| keyspaces.is_full(space));
+        let full = Keyspace::ALL
+            .iter()
+            .any(|&space| keyspaces.is_memtable_full(space));
         if !full && database.outstanding_flushes() == 0 {
             self.requests.store(0, Release);
             return Ok(true);
@@ -120,9 +122,9 @@ impl Backpressure {
 impl Keyspaces {
     /// Whether any keyspace's memtable has grown beyond `MAX_MEMTABLE_GROWTH_FACTOR` times its configured size.
     fn has_oversized_memtable(&self) -> bool {
-        Keyspace::ALL
-            .iter()
-            .any(|&space| self.active_octets(space) > MAX_MEMTABLE_GROWTH_FACTOR * memtable_octets(space))
+        Keyspace::ALL.iter().any(|&space| {
+            self.active_memtable_bytes(space) > MAX_MEMTABLE_GROWTH_FACTOR * memtable_octets(space)
+        })
     }
 }
 

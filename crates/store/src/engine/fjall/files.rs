@@ -19,7 +19,7 @@ use lsm_tree::{
     table::Scanner,
 };
 
-use super::journal::{self, numbers, take};
+use super::journal::{self, list_numbered_files, read_array};
 use crate::{
     engine::{StoreError, Write},
     key::{Key, Keyspace},
@@ -31,7 +31,7 @@ const MAX_OPEN_TABLE_FILES: usize = 256;
 const CACHE_OCTETS: u64 = 8 << 20;
 
 /// The caches that the readers of all tables share.
-struct ScanState {
+struct SharedTableCaches {
     cache: Arc<Cache>,
     files: Arc<DescriptorTable>,
 }
@@ -40,7 +40,7 @@ type TableRows<'l> = Box<dyn Iterator<Item = lsm_tree::Result<InternalValue>> + 
 
 /// Passes every record of a database to `each`: first the records in the tables, then the changes in the journals. `lost` is
 /// called with a description of each part that cannot be read.
-pub(crate) fn read(
+pub(crate) fn read_all_records(
     dir: &Path,
     mut each: impl FnMut(Write) -> Result<(), StoreError>,
     lost: &dyn Fn(String),
@@ -59,11 +59,11 @@ pub(crate) fn read_tables(
     each: &mut impl FnMut(Write) -> Result<(), StoreError>,
     lost: &dyn Fn(String),
 ) -> Result<(), StoreError> {
-    let shared = ScanState {
+    let shared = SharedTableCaches {
         cache: Arc::new(Cache::with_capacity_bytes(CACHE_OCTETS)),
         files: Arc::new(DescriptorTable::new(MAX_OPEN_TABLE_FILES)),
     };
-    // fjall numbers keyspaces from 1, in the order of their creation. `journal::keyspace` is the inverse.
+    // fjall numbers keyspaces from 1, in the order of their creation. `journal::keyspace_with_number` is the inverse.
     let number = 1 + Keyspace::ALL.iter().take_while(|other| **other != space).count() as u64;
     let dir = dir.join("keyspaces").join(number.to_string());
     let tables = find_tables(&dir, lost).into_iter();
@@ -117,7 +117,7 @@ fn find_tables(dir: &Path, lost: &dyn Fn(String)) -> Vec<PathBuf> {
         lost(format!(
             "the list of tables in {dir}: {error}; deleted records may be back"
         ));
-        numbers(&folder, "")
+        list_numbered_files(&folder, "")
     });
     let numbers = listed.unwrap_or_default().into_iter();
     numbers.map(|number| folder.join(number.to_string())).collect()
@@ -126,7 +126,7 @@ fn find_tables(dir: &Path, lost: &dyn Fn(String)) -> Vec<PathBuf> {
 /// Reads the numbers of a keyspace's tables from the version file that the file `current` names.
 fn read_table_list(dir: &Path) -> io::Result<Vec<u64>> {
     let mut current = File::open(dir.join("current"))?;
-    let path = dir.join(format!("v{}", u64::from_le_bytes(take(&mut current)?)));
+    let path = dir.join(format!("v{}", u64::from_le_bytes(read_array(&mut current)?)));
     let reader = sfa::Reader::new(&path).map_err(io::Error::other)?;
     let tables = reader
         .toc()
@@ -137,14 +137,14 @@ fn read_table_list(dir: &Path) -> io::Result<Vec<u64>> {
     let mut tables = octets.get(tables.pos() as usize..).unwrap_or_default();
 
     let mut listed = Vec::new();
-    let [levels] = take(&mut tables)?;
+    let [levels] = read_array(&mut tables)?;
     for _ in 0..levels {
-        let [runs] = take(&mut tables)?;
+        let [runs] = read_array(&mut tables)?;
         for _ in 0..runs {
-            for _ in 0..u32::from_le_bytes(take(&mut tables)?) {
-                listed.push(u64::from_le_bytes(take(&mut tables)?));
+            for _ in 0..u32::from_le_bytes(read_array(&mut tables)?) {
+                listed.push(u64::from_le_bytes(read_array(&mut tables)?));
                 // Skip the table's checksum with its type (17 bytes), and a sequence number (8 bytes) that is always 0 here.
-                take::<25>(&mut tables)?;
+                read_array::<25>(&mut tables)?;
             }
         }
     }
@@ -155,7 +155,7 @@ fn read_table_list(dir: &Path) -> io::Result<Vec<u64>> {
 fn read_intact_rows<'l>(
     path: PathBuf,
     keyspace: u64,
-    shared: &ScanState,
+    shared: &SharedTableCaches,
     lost: &'l dyn Fn(String),
 ) -> TableRows<'l> {
     let recover = || {
@@ -197,10 +197,10 @@ pub(super) fn decode_pointer(value: &[u8]) -> io::Result<(u64, u64, u32, u32)> {
 fn read_separated_value(dir: &Path, key: &[u8], place: &[u8]) -> io::Result<Bytes> {
     /// The size of a value's header: magic (4), checksum (16), sequence number (8), length of the key (2), and two lengths of
     /// the value (4 each). The key follows the header.
-    const HEAD_OCTETS: u64 = 38;
+    const VALUE_HEADER_BYTES: u64 = 38;
     let (offset, file, octets, _) = self::decode_pointer(place)?;
     let path = dir.join("blobs").join(file.to_string());
     let mut value = vec![0; octets as usize];
-    File::open(path)?.read_exact_at(&mut value, offset + HEAD_OCTETS + key.len() as u64)?;
+    File::open(path)?.read_exact_at(&mut value, offset + VALUE_HEADER_BYTES + key.len() as u64)?;
     Ok(value.into())
 }

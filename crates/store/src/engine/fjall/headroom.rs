@@ -42,7 +42,7 @@ impl Headroom {
     ///
     /// # Errors
     /// Returns [`StoreError::Full`] if the disk has no room for the batch.
-    pub(super) fn take(&mut self, bytes: u64, gauge: &SpaceGauge) -> Result<(), StoreError> {
+    pub(super) fn take_space_for_batch(&mut self, bytes: u64, gauge: &SpaceGauge) -> Result<(), StoreError> {
         if !self.refill(bytes, gauge) && self.left < bytes && !self.allocate(bytes) {
             return Err(StoreError::Full);
         }
@@ -54,7 +54,7 @@ impl Headroom {
     /// Moves the preallocation of disk space to the newest journal file if fjall has begun another one, and tops up the
     /// preallocated space.
     pub(super) fn renew(&mut self, gauge: &SpaceGauge) {
-        if self.journal.is_some() && journal::newest(&self.dir).ok() != self.journal {
+        if self.journal.is_some() && journal::newest_journal_path(&self.dir).ok() != self.journal {
             self.journal = None;
             self.left = 0;
         }
@@ -91,7 +91,7 @@ impl Headroom {
     }
 
     fn extend_to(&mut self, bytes: u64) -> io::Result<()> {
-        let path = journal::newest(&self.dir)?;
+        let path = journal::newest_journal_path(&self.dir)?;
         let file = File::options().write(true).open(&path)?;
         if self.journal.as_ref() != Some(&path) {
             // Find the end of the written data. A new journal is one large hole that fills from its start, while fjall appends

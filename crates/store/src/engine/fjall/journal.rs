@@ -61,22 +61,22 @@ struct Item<'j> {
 impl<'j> Batch<'j> {
     /// Parses a batch from the front of `rest`, and advances `rest`. The layout, with sizes in bytes: the tag 1, the number of
     /// items (4) and the batch's number (8); the items; the tag 3, the checksum of the items (8) and the trailer.
-    fn take(rest: &mut &'j [u8]) -> Option<Self> {
-        let [1, c0, c1, c2, c3] = take(rest).ok()? else {
+    fn parse_next(rest: &mut &'j [u8]) -> Option<Self> {
+        let [1, c0, c1, c2, c3] = read_array(rest).ok()? else {
             return None;
         };
-        let number = u64::from_le_bytes(take(rest).ok()?);
+        let number = u64::from_le_bytes(read_array(rest).ok()?);
 
         let begin = *rest;
         let mut items = Vec::new();
         for _ in 0..u32::from_le_bytes([c0, c1, c2, c3]) {
-            items.push(Item::take(rest)?);
+            items.push(Item::parse_next(rest)?);
         }
         let checksum = xxh3_64(begin.get(..begin.len() - rest.len())?);
 
-        let [3] = take(rest).ok()? else { return None };
-        let is_intact = u64::from_le_bytes(take(rest).ok()?) == checksum;
-        if take(rest).ok()? != TRAILER {
+        let [3] = read_array(rest).ok()? else { return None };
+        let is_intact = u64::from_le_bytes(read_array(rest).ok()?) == checksum;
+        if read_array(rest).ok()? != TRAILER {
             return None;
         }
         Some(Self {
@@ -94,7 +94,7 @@ impl<'j> Batch<'j> {
     }
 
     /// The sequence number of the newest command in the batch; `None` if the batch has only chunks of messages.
-    fn command(&self) -> Option<u64> {
+    fn newest_command_sequence(&self) -> Option<u64> {
         let record = self.items.iter().rev().find(|item| item.key == sequence::KEY)?;
         sequence::decode(record.value.map(Bytes::copy_from_slice)).ok()
     }
@@ -104,14 +104,14 @@ impl<'j> Item<'j> {
     /// Parses an item from the front of `rest`. The layout, with sizes in bytes: the tag 2, the kind of change, the
     /// compression, the keyspace (8), the length of the key (2), and the length of the value both after and before compression
     /// (4 each, and equal because compression is off); then key and value.
-    fn take(rest: &mut &'j [u8]) -> Option<Self> {
-        let [2, kind, 0] = take(rest).ok()? else {
+    fn parse_next(rest: &mut &'j [u8]) -> Option<Self> {
+        let [2, kind, 0] = read_array(rest).ok()? else {
             return None;
         };
-        let keyspace = u64::from_le_bytes(take(rest).ok()?);
-        let key = u16::from_le_bytes(take(rest).ok()?);
-        let value = u32::from_le_bytes(take(rest).ok()?);
-        if u32::from_le_bytes(take(rest).ok()?) != value {
+        let keyspace = u64::from_le_bytes(read_array(rest).ok()?);
+        let key = u16::from_le_bytes(read_array(rest).ok()?);
+        let value = u32::from_le_bytes(read_array(rest).ok()?);
+        if u32::from_le_bytes(read_array(rest).ok()?) != value {
             return None;
         }
 
@@ -124,15 +124,15 @@ impl<'j> Item<'j> {
         })
     }
 
-    fn write(&self) -> Option<Write> {
-        let space = keyspace(self.keyspace)?;
+    fn to_write(&self) -> Option<Write> {
+        let space = keyspace_with_number(self.keyspace)?;
         let bytes = self.key.to_vec();
         Some((Key { space, bytes }, self.value.map(Bytes::copy_from_slice)))
     }
 }
 
 /// The keyspace with this number. fjall numbers keyspaces from 1 in the order of their creation; 0 is fjall's own.
-fn keyspace(number: u64) -> Option<Keyspace> {
+fn keyspace_with_number(number: u64) -> Option<Keyspace> {
     let index = usize::try_from(number).ok()?.checked_sub(1)?;
     Keyspace::ALL.get(index).copied()
 }
@@ -164,8 +164,8 @@ impl Journals {
     pub(crate) fn check(dir: &Path) -> io::Result<Self> {
         let mut found = Self::default();
         let mut last = None;
-        for path in journals(dir)? {
-            let octets = read(&path)?;
+        for path in list_journal_paths(dir)? {
+            let octets = read_without_trailing_zeros(&path)?;
             // fjall syncs a journal before it writes to the next journal. So data here means that all earlier journals were
             // synced.
             if !octets.is_empty() {
@@ -179,7 +179,7 @@ impl Journals {
             let mut synced = 0;
             let mut is_torn = false;
             let mut rest = octets.as_slice();
-            while let Some(batch) = Batch::take(&mut rest) {
+            while let Some(batch) = Batch::parse_next(&mut rest) {
                 let at = octets.len() - rest.len();
 
                 // The store syncs each batch that contains commands before it writes another batch. So the existence of this
@@ -187,7 +187,7 @@ impl Journals {
                 // cluster replica prove nothing, because a replica syncs many batches at once.
                 synced = commands;
                 let is_replicated = batch.items.iter().any(|item| item.key == sequence::APPLIED_KEY);
-                if batch.command().is_some() && !is_replicated {
+                if batch.newest_command_sequence().is_some() && !is_replicated {
                     commands = at;
                 }
 
@@ -195,7 +195,7 @@ impl Journals {
                 if !is_torn {
                     intact = at;
                     last = Some(batch.number);
-                    found.newest = found.newest.max(batch.command());
+                    found.newest = found.newest.max(batch.newest_command_sequence());
                 }
             }
 
@@ -219,12 +219,16 @@ impl Journals {
     /// durable.
     ///
     /// If the journals have no intact command before the torn part, it is not yet known whether that part held acknowledged
-    /// commands; that shows only once the engine is open. So a copy of the journal is kept for a salvage, until [`remove_copy`]
-    /// is called.
+    /// commands; that shows only once the engine is open. So a copy of the journal is kept for a salvage, until
+    /// [`remove_torn_journal_copy`] is called.
     pub(crate) fn repair(&self) -> io::Result<()> {
         for journal @ Journal { path, intact, .. } in &self.all {
             if self.newest.is_none() && journal.torn_octets() > 0 {
-                disk::write_file(&path.with_file_name(TORN_JOURNAL_FILE), 0o600, &read(path)?)?;
+                disk::write_file(
+                    &path.with_file_name(TORN_JOURNAL_FILE),
+                    0o600,
+                    &read_without_trailing_zeros(path)?,
+                )?;
             }
             OpenOptions::new().write(true).open(path)?.set_len(*intact)?;
             disk::make_durable(path)?;
@@ -254,16 +258,16 @@ impl Journal {
 
 /// Cuts the batches numbered `failed` and higher from the journals of a closed database. Fails, without changing anything,
 /// unless the journals are intact up to the batch numbered `needed`.
-pub(super) fn cut(dir: &Path, failed: Option<u64>, needed: Option<u64>) -> io::Result<()> {
+pub(super) fn cut_failed_batches(dir: &Path, failed: Option<u64>, needed: Option<u64>) -> io::Result<()> {
     let mut newest = None;
     let mut is_cut = false;
     let mut lengths = Vec::new();
-    for path in journals(dir)? {
-        let bytes = read(&path)?;
+    for path in list_journal_paths(dir)? {
+        let bytes = read_without_trailing_zeros(&path)?;
         let mut rest = bytes.as_slice();
         let mut length = 0;
         while !is_cut
-            && let Some(batch) = Batch::take(&mut rest)
+            && let Some(batch) = Batch::parse_next(&mut rest)
             && batch.is_intact
             && failed.is_none_or(|failed| batch.number < failed)
         {
@@ -290,14 +294,14 @@ pub(super) fn cut(dir: &Path, failed: Option<u64>, needed: Option<u64>) -> io::R
 
 /// Syncs the journals, and fails if an earlier sync has left a part of them unwritten.
 pub(super) fn check_durable(dir: &Path) -> io::Result<()> {
-    for path in journals(dir)? {
+    for path in list_journal_paths(dir)? {
         disk::check_durable(&path)?;
     }
     disk::sync_dir(dir)
 }
 
 /// The bytes that a batch of these writes will take in a journal.
-pub(super) fn size(writes: &[Write]) -> u64 {
+pub(super) fn batch_size_bytes(writes: &[Write]) -> u64 {
     let item =
         |(key, value): &Write| ITEM_OVERHEAD_BYTES + key.bytes.len() + value.as_ref().map_or(0, Bytes::len);
     (BATCH_OVERHEAD_BYTES + writes.iter().map(item).sum::<usize>()) as u64
@@ -305,20 +309,22 @@ pub(super) fn size(writes: &[Write]) -> u64 {
 
 /// The total size of all journal files, in bytes.
 pub(super) fn total_size(dir: &Path) -> io::Result<u64> {
-    journals(dir)?
+    list_journal_paths(dir)?
         .iter()
         .map(|path| Ok(fs::metadata(path)?.len()))
         .sum()
 }
 
 /// The path of the newest journal, to which fjall currently writes.
-pub(super) fn newest(dir: &Path) -> io::Result<PathBuf> {
-    journals(dir)?.pop().ok_or_else(|| ErrorKind::NotFound.into())
+pub(super) fn newest_journal_path(dir: &Path) -> io::Result<PathBuf> {
+    list_journal_paths(dir)?
+        .pop()
+        .ok_or_else(|| ErrorKind::NotFound.into())
 }
 
 /// Removes the copy that was kept of a journal with a partly written end. This must happen before new writes, or a later salvage
 /// would replace new records with older ones from the copy.
-pub(crate) fn remove_copy(dir: &Path) -> io::Result<()> {
+pub(crate) fn remove_torn_journal_copy(dir: &Path) -> io::Result<()> {
     match fs::remove_file(dir.join(TORN_JOURNAL_FILE)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         removed => removed.and_then(|()| disk::sync_dir(dir)),
@@ -334,11 +340,11 @@ pub(super) fn salvage(
     each: &mut impl FnMut(Write) -> Result<(), StoreError>,
     lost: &dyn Fn(String),
 ) -> Result<(), StoreError> {
-    let journals =
-        journals(dir).map_err(|error| StoreError::Unreadable(format!("{}: {error}", dir.display())))?;
+    let journals = list_journal_paths(dir)
+        .map_err(|error| StoreError::Unreadable(format!("{}: {error}", dir.display())))?;
     let copy = Some(dir.join(TORN_JOURNAL_FILE)).filter(|copy| copy.exists());
     for path in journals.into_iter().chain(copy) {
-        let octets = read(&path).unwrap_or_else(|error| {
+        let octets = read_without_trailing_zeros(&path).unwrap_or_else(|error| {
             lost(format!("the changes in {}: {error}", path.display()));
             Vec::new()
         });
@@ -346,11 +352,11 @@ pub(super) fn salvage(
         let mut rest = octets.as_slice();
         while !rest.is_empty() {
             let mut next = rest;
-            if let Some(batch) = Batch::take(&mut next) {
+            if let Some(batch) = Batch::parse_next(&mut next) {
                 batch
                     .items
                     .iter()
-                    .filter_map(Item::write)
+                    .filter_map(Item::to_write)
                     .try_for_each(&mut *each)?;
             } else {
                 // Skip to the end of the damaged batch, by searching for its trailer.
@@ -369,15 +375,15 @@ pub(super) fn salvage(
 
 /// Asks Linux to start writing the dirty pages of the newest journal, without waiting for them. See posix_fadvise(2).
 pub(super) fn start_writeback(dir: &Path) -> io::Result<()> {
-    if let Some(newest) = journals(dir)?.last() {
+    if let Some(newest) = list_journal_paths(dir)?.last() {
         rustix::fs::fadvise(File::open(newest)?, 0, None, rustix::fs::Advice::DontNeed)?;
     }
     Ok(())
 }
 
 /// The paths of all journals, the oldest first; none if there is no directory.
-fn journals(dir: &Path) -> io::Result<Vec<PathBuf>> {
-    match numbers(dir, ".jnl") {
+fn list_journal_paths(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    match list_numbered_files(dir, ".jnl") {
         Ok(numbers) => Ok(numbers
             .into_iter()
             .map(|number| dir.join(format!("{number}.jnl")))
@@ -388,7 +394,7 @@ fn journals(dir: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Reads a journal without the preallocated zeros at its end. This cuts no data, because no batch ends with a zero byte.
-fn read(path: &Path) -> io::Result<Vec<u8>> {
+fn read_without_trailing_zeros(path: &Path) -> io::Result<Vec<u8>> {
     let file = File::open(path)?;
     // Most of the zeros are a hole in a sparse file. Find the end of the last data, so that the hole is not read.
     let mut end = 0;
@@ -412,7 +418,7 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// The numbers of the files in `dir` that are named `<number><ending>`, in ascending order.
-pub(super) fn numbers(dir: &Path, ending: &str) -> io::Result<Vec<u64>> {
+pub(super) fn list_numbered_files(dir: &Path, ending: &str) -> io::Result<Vec<u64>> {
     let mut numbers = Vec::new();
     for entry in fs::read_dir(dir)? {
         let name = entry?.file_name();
@@ -427,7 +433,7 @@ pub(super) fn numbers(dir: &Path, ending: &str) -> io::Result<Vec<u64>> {
     Ok(numbers)
 }
 
-pub(super) fn take<const N: usize>(from: &mut impl io::Read) -> io::Result<[u8; N]> {
+pub(super) fn read_array<const N: usize>(from: &mut impl io::Read) -> io::Result<[u8; N]> {
     let mut octets = [0; N];
     from.read_exact(&mut octets)?;
     Ok(octets)
@@ -462,7 +468,7 @@ mod tests {
     /// Encodes a batch numbered `10 * command`, with one command. Its message text quotes the sequence record of another
     /// command, which must not mislead the parser.
     fn command(command: u64) -> Vec<u8> {
-        let sequence = |command| sequence::write(command).1.unwrap();
+        let sequence = |command| sequence::build_write(command).1.unwrap();
         let body = [sequence::KEY, &sequence(command + 1000), &[7; 300]].concat();
         let items = [item(b"message", &body), item(sequence::KEY, &sequence(command))];
         batch(10 * command, &items)
@@ -562,7 +568,7 @@ mod tests {
         let path = dir.path().join("0.jnl");
         for failed in [command(4), command(4)[..100].to_vec()] {
             fs::write(&path, [command(3), failed].concat()).unwrap();
-            cut(dir.path(), Some(31), Some(30)).unwrap();
+            cut_failed_batches(dir.path(), Some(31), Some(30)).unwrap();
             assert_eq!(fs::read(&path).unwrap(), command(3));
         }
     }
@@ -574,7 +580,7 @@ mod tests {
         let damaged = [command(3), torn(chunk(31)), chunk(32)].concat();
         fs::write(&path, &damaged).unwrap();
 
-        assert!(cut(dir.path(), None, Some(32)).is_err());
+        assert!(cut_failed_batches(dir.path(), None, Some(32)).is_err());
         assert_eq!(fs::read(&path).unwrap(), damaged);
     }
 
@@ -584,7 +590,7 @@ mod tests {
             Key::new(Keyspace::Blob, b"chunk".to_vec()),
             Some(vec![1; 5000].into()),
         );
-        assert_eq!(size(&[write]), chunk(1).len() as u64);
+        assert_eq!(batch_size_bytes(&[write]), chunk(1).len() as u64);
     }
 
     proptest! {

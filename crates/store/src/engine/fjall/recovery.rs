@@ -48,22 +48,22 @@ const SAME_CAUSE_WINDOW: Duration = Duration::from_secs(10 * 60);
 const MAX_UNEXPLAINED_FAILURES: u32 = 3;
 
 pub(crate) struct RecoveringEngine {
-    shared: Arc<Shared>,
+    shared: Arc<SharedDatabase>,
     /// The recovery thread, and a sender whose drop ends that thread.
     watcher: Option<(mpsc::Sender<()>, JoinHandle<()>)>,
 }
 
-struct Shared {
+struct SharedDatabase {
     dir: PathBuf,
     cache_bytes: u64,
     gauge: Arc<SpaceGauge>,
     /// The open database. The write lock is held only briefly, to swap the contents.
-    current: RwLock<Current>,
+    current: RwLock<CurrentDatabase>,
     /// Held while a batch is written, and while the database is closed or opened.
-    writer: Mutex<Writer>,
+    writer: Mutex<WriterState>,
 }
 
-struct Current {
+struct CurrentDatabase {
     /// `None` while the database is closed.
     engine: Option<Arc<FjallEngine>>,
     trees: Arc<Trees>,
@@ -71,7 +71,7 @@ struct Current {
     compactions: Compactions,
 }
 
-struct Writer {
+struct WriterState {
     headroom: Headroom,
     /// Tracks the readers of the closed database, which may still use files that a compaction has replaced.
     old_readers: Weak<Trees>,
@@ -86,7 +86,7 @@ struct Writer {
 
 impl RecoveringEngine {
     pub(crate) fn new(engine: FjallEngine, gauge: Arc<SpaceGauge>) -> io::Result<Self> {
-        let writer = Writer {
+        let writer = WriterState {
             headroom: Headroom::new(&engine.dir),
             old_readers: Weak::new(),
             next_opening: Instant::now(),
@@ -95,11 +95,11 @@ impl RecoveringEngine {
             tried_with: 0,
             fatal: None,
         };
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(SharedDatabase {
             dir: engine.dir.clone(),
             cache_bytes: engine.database.cache_capacity(),
             gauge,
-            current: RwLock::new(Current {
+            current: RwLock::new(CurrentDatabase {
                 trees: Arc::clone(&engine.trees),
                 engine: Some(Arc::new(engine)),
                 compactions: Compactions::default(),
@@ -110,7 +110,7 @@ impl RecoveringEngine {
         let (stop, stopped) = mpsc::channel();
         let watched = Arc::clone(&shared);
         let thread = thread::Builder::new().name("store-recovery".to_owned());
-        let thread = thread.spawn(move || watched.watch(&stopped))?;
+        let thread = thread.spawn(move || watched.run_recovery_loop(&stopped))?;
 
         Ok(Self {
             shared,
@@ -155,7 +155,7 @@ impl Engine for RecoveringEngine {
         }
         writer
             .headroom
-            .take(journal::size(&group.writes), &shared.gauge)?;
+            .take_space_for_batch(journal::batch_size_bytes(&group.writes), &shared.gauge)?;
 
         let Err(error) = engine.commit(group) else {
             return Ok(());
@@ -229,7 +229,7 @@ impl Engine for RecoveringEngine {
             ControlFlow::Continue(()) => self.require_running_worker(),
             ControlFlow::Break(()) => Err(StoreError::Uncompacted("it was stopped".to_owned())),
         };
-        super::scrub::run(self, &engine, room)
+        super::scrub::erase_old_values(self, &engine, room)
     }
 
     fn flush(&self) -> Result<(), StoreError> {
@@ -237,10 +237,10 @@ impl Engine for RecoveringEngine {
     }
 }
 
-impl Shared {
+impl SharedDatabase {
     /// The loop of the recovery thread. Recovery cannot be left to the next write: the files of a failed compaction fill the
     /// disk until the database is reopened, and no mail is accepted while the disk is full.
-    fn watch(&self, stopped: &mpsc::Receiver<()>) {
+    fn run_recovery_loop(&self, stopped: &mpsc::Receiver<()>) {
         while stopped.recv_timeout(RECOVERY_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             let writer = &mut *self.writer.lock();
 
@@ -265,13 +265,13 @@ impl Shared {
 
     /// Returns the database, ready for writes. If it has failed or is closed, first takes the steps of recovery that are
     /// possible now.
-    fn ensure_writable(&self, writer: &mut Writer) -> Result<Arc<FjallEngine>, StoreError> {
+    fn ensure_writable(&self, writer: &mut WriterState) -> Result<Arc<FjallEngine>, StoreError> {
         if let Some(error) = &writer.fatal {
             return Err(error.clone());
         }
 
         if let Some(engine) = self.engine() {
-            if let Err(error) = engine.check() {
+            if let Err(error) = engine.check_not_failed() {
                 drop(engine);
                 self.close_failed(writer, &error)?;
             } else if engine.worker == Worker::Paused && writer.may_open() && self.has_room_for_worker(writer)
@@ -288,14 +288,14 @@ impl Shared {
         self.open(writer)
     }
 
-    fn has_room_for_worker(&self, writer: &Writer) -> bool {
+    fn has_room_for_worker(&self, writer: &WriterState) -> bool {
         let free = self.gauge.measure();
         let unflushed = self.current.read().trees.unflushed_bytes();
         free > unflushed && (free / 2 > writer.tried_with || self.gauge.space(0) == Space::Enough)
     }
 
     /// Closes a database that has failed, if a full disk may be the cause. Any other failure poisons the store.
-    fn close_failed(&self, writer: &mut Writer, error: &fjall::Error) -> Result<(), StoreError> {
+    fn close_failed(&self, writer: &mut WriterState, error: &fjall::Error) -> Result<(), StoreError> {
         if !is_full(error) && !matches!(error, fjall::Error::Poisoned) {
             return Err(writer.give_up(error));
         }
@@ -311,7 +311,7 @@ impl Shared {
     }
 
     /// Closes the database. Afterwards the journals durably hold exactly the batches that were written without an error.
-    fn close(&self, writer: &mut Writer) -> Result<(), StoreError> {
+    fn close(&self, writer: &mut WriterState) -> Result<(), StoreError> {
         let mut current = self.current.write();
         current.compactions = current.all_compactions();
         let Some(engine) = current.engine.take() else {
@@ -333,7 +333,7 @@ impl Shared {
             writer.old_readers = Arc::downgrade(&trees);
         }
 
-        let cut = journal::cut(&self.dir, failed_batch, trees.newest_unflushed_seqno());
+        let cut = journal::cut_failed_batches(&self.dir, failed_batch, trees.newest_unflushed_seqno());
         cut.map_err(|error| writer.give_up(error))?;
 
         // Truncating the journal has freed its preallocated space. Allocate that space again before another program takes it.
@@ -344,7 +344,7 @@ impl Shared {
     }
 
     /// Reopens the database: with its worker thread if the disk has room for a flush, and otherwise without.
-    fn open(&self, writer: &mut Writer) -> Result<Arc<FjallEngine>, StoreError> {
+    fn open(&self, writer: &mut WriterState) -> Result<Arc<FjallEngine>, StoreError> {
         if !writer.may_open() {
             return Err(StoreError::Full);
         }
@@ -387,7 +387,7 @@ impl Shared {
     }
 }
 
-impl Current {
+impl CurrentDatabase {
     fn all_compactions(&self) -> Compactions {
         let open = self
             .engine
@@ -401,7 +401,7 @@ impl Current {
     }
 }
 
-impl Writer {
+impl WriterState {
     /// Whether the database may be reopened now. Opening deletes the files that compactions have replaced, so it waits for
     /// their readers.
     fn may_open(&self) -> bool {

@@ -48,7 +48,7 @@ struct ValueFilesToEmpty {
 impl Relocation {
     /// Chooses the value files to empty, beginning with the files that have the least live data. Together they have at most
     /// `room` bytes of live values.
-    pub(super) fn choose(
+    pub(super) fn choose_files_to_empty(
         &self,
         space: Keyspace,
         tree: &AnyTree,
@@ -90,14 +90,14 @@ impl Relocation {
 
     /// Makes the next compaction copy all live values out of these value files (fjall's files of large values), so that the files
     /// can be deleted.
-    pub(super) fn begin(&self, tree: &AnyTree, files: HashSet<u64>) {
+    pub(super) fn begin_emptying(&self, tree: &AnyTree, files: HashSet<u64>) {
         let tree = tree.clone();
         *self.next.lock() = Some(ValueFilesToEmpty { tree, files });
     }
 
-    /// Ends the emptying of value files that [`Self::begin`] prepared; call this after the compaction. If the compaction
+    /// Ends the emptying of value files that [`Self::begin_emptying`] prepared; call this after the compaction. If the compaction
     /// succeeded, these files are not chosen again.
-    pub(super) fn end(&self, files: HashSet<u64>, is_done: bool) {
+    pub(super) fn end_emptying(&self, files: HashSet<u64>, is_done: bool) {
         *self.next.lock() = None;
         if is_done {
             self.emptied.lock().extend(files);
@@ -126,7 +126,7 @@ impl CompactionFilter for ValueCopyFilter {
         };
         // Returning an error would end the compaction, and the process too if fjall started the compaction itself. So a value
         // that cannot be read stays in its file, where `check store` finds it.
-        Ok(match emptying.value(&item) {
+        Ok(match emptying.read_value_to_copy(&item) {
             Ok(Some(value)) => Verdict::ReplaceValue(value),
             Ok(None) => Verdict::Keep,
             Err(error) => {
@@ -139,7 +139,10 @@ impl CompactionFilter for ValueCopyFilter {
 
 impl ValueFilesToEmpty {
     /// Reads the value of an item, if that value lies in one of the files that are being emptied.
-    fn value(&self, item: &ItemAccessor<'_>) -> Result<Option<fjall::UserValue>, fjall::LsmError> {
+    fn read_value_to_copy(
+        &self,
+        item: &ItemAccessor<'_>,
+    ) -> Result<Option<fjall::UserValue>, fjall::LsmError> {
         // The item does not say which file holds its value, so look up its pointer in the tree.
         let entry = self.tree.get_internal_entry(item.key(), SeqNo::MAX)?;
         let file = entry.and_then(|entry| files::decode_pointer(&entry.value).ok());

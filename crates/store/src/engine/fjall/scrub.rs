@@ -22,22 +22,22 @@ const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// A function that returns the open database. It is called anew at each step of erasing old values, because a full disk may close
 /// and reopen the database in between.
-type Current<'c> = &'c dyn Fn() -> Result<Arc<FjallEngine>, StoreError>;
+type OpenDatabaseGetter<'c> = &'c dyn Fn() -> Result<Arc<FjallEngine>, StoreError>;
 
 /// Rewrites the store's files in three steps: forces a new journal, compacts the tables of each keyspace, and replaces the
 /// value files that hold garbage. Between the steps it waits for older snapshots, which keep old values alive.
-pub(super) fn run(
+pub(super) fn erase_old_values(
     writer: &dyn Engine,
-    engine: Current<'_>,
+    engine: OpenDatabaseGetter<'_>,
     room: &dyn Fn() -> u64,
 ) -> Result<(), StoreError> {
     let dir = engine()?.dir.clone();
-    let old_journal = journal::newest(&dir).map_err(failed)?;
+    let old_journal = journal::newest_journal_path(&dir).map_err(scrub_error)?;
 
     // fjall begins a new journal only at a flush that finds the old journal full, so fill it with dummy values.
     let filler = Bytes::from(vec![0xff; memtable_octets(Keyspace::Meta) as usize]);
     for _ in 0..MAX_FILLER_VALUES {
-        if journal::newest(&dir).map_err(failed)? != old_journal {
+        if journal::newest_journal_path(&dir).map_err(scrub_error)? != old_journal {
             break;
         }
         writer.write(Group::new(vec![(unused_key(), Some(filler.clone()))], false))?;
@@ -56,13 +56,13 @@ pub(super) fn run(
     }
 
     if old_journal.exists() {
-        return Err(failed("an old journal is still in use"));
+        return Err(scrub_error("an old journal is still in use"));
     }
     Ok(())
 }
 
 /// Waits until no snapshot from before this call is left, and deletes the files that only those snapshots needed.
-fn wait_for_old_snapshots(engine: Current<'_>) -> Result<(), StoreError> {
+fn wait_for_old_snapshots(engine: OpenDatabaseGetter<'_>) -> Result<(), StoreError> {
     let now = engine()?.database.seqno();
     let mut pause = Duration::from_millis(1);
     loop {
@@ -97,9 +97,9 @@ impl FjallEngine {
         let keyspace = self.keyspaces.of(space);
         let chosen = self.files_that_fit(space, files, room)?;
         if let Some((_, relocation)) = self.relocations.iter().find(|(own, _)| *own == space) {
-            relocation.begin(&keyspace.tree, chosen.clone());
+            relocation.begin_emptying(&keyspace.tree, chosen.clone());
             let compacted = keyspace.major_compact().map_err(compaction_error);
-            relocation.end(chosen, compacted.is_ok());
+            relocation.end_emptying(chosen, compacted.is_ok());
             compacted?;
         }
 
@@ -109,7 +109,7 @@ impl FjallEngine {
         let before = files.len();
         files.retain(|id| version.blob_files.contains_key(*id));
         if files.len() == before {
-            return Err(failed("an old file of values is still in use"));
+            return Err(scrub_error("an old file of values is still in use"));
         }
         Ok(())
     }
@@ -130,7 +130,7 @@ impl FjallEngine {
             let Some(file) = version.blob_files.get(id) else {
                 continue;
             };
-            let bytes = fs::metadata(file.path()).map_err(failed)?.len();
+            let bytes = fs::metadata(file.path()).map_err(scrub_error)?.len();
             match left.checked_sub(bytes) {
                 Some(rest) => left = rest,
                 None if chosen.is_empty() => return Err(no_room_error(space, bytes, room)),
@@ -142,6 +142,6 @@ impl FjallEngine {
     }
 }
 
-fn failed(reason: impl std::fmt::Display) -> StoreError {
+fn scrub_error(reason: impl std::fmt::Display) -> StoreError {
     StoreError::Uncompacted(reason.to_string())
 }

@@ -49,7 +49,9 @@ impl Trees {
     pub(super) fn get(&self, key: &Key, seqno: SeqNo) -> Result<Option<Bytes>, StoreError> {
         let tree = self.of(key.space);
         if CHUNKS.has(key)
-            && let Some(entry) = tree.get_internal_entry(&key.bytes, seqno).map_err(unreadable)?
+            && let Some(entry) = tree
+                .get_internal_entry(&key.bytes, seqno)
+                .map_err(unreadable_error)?
         {
             if entry.key.value_type == ValueType::Value {
                 return Ok(Some(entry.value.into()));
@@ -59,7 +61,7 @@ impl Trees {
             }
         }
 
-        let value = tree.get(&key.bytes, seqno).map_err(unreadable)?;
+        let value = tree.get(&key.bytes, seqno).map_err(unreadable_error)?;
         Ok(value.map(Bytes::from))
     }
 
@@ -134,19 +136,20 @@ impl Snapshot for TreesSnapshot {
 
     fn has(&self, key: &Key) -> Result<bool, StoreError> {
         let tree = self.trees.of(key.space);
-        tree.contains_key(&key.bytes, self.seqno()).map_err(unreadable)
+        tree.contains_key(&key.bytes, self.seqno())
+            .map_err(unreadable_error)
     }
 
     fn rows(&self, range: &KeyRange) -> Scan<'_, Row> {
         Box::new(self.range(range).map(|row| {
-            let (key, value) = row.into_inner().map_err(unreadable)?;
+            let (key, value) = row.into_inner().map_err(unreadable_error)?;
             Ok((key.into(), value.into()))
         }))
     }
 
     fn keys(&self, range: &KeyRange) -> Scan<'_, Bytes> {
         let rows = self.range(range);
-        Box::new(rows.map(|row| row.key().map(Bytes::from).map_err(unreadable)))
+        Box::new(rows.map(|row| row.key().map(Bytes::from).map_err(unreadable_error)))
     }
 
     fn locate(&self, key: &Key) -> Option<FileRange> {
@@ -156,6 +159,6 @@ impl Snapshot for TreesSnapshot {
     }
 }
 
-fn unreadable(error: lsm_tree::Error) -> StoreError {
+fn unreadable_error(error: lsm_tree::Error) -> StoreError {
     StoreError::Unreadable(fjall::Error::from(error).to_string())
 }

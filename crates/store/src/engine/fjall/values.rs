@@ -12,7 +12,7 @@ use crate::prefetch::FileRange;
 /// The size of the header in a value file. The header has 4 magic bytes, the checksum of key and value, and three numbers. The
 /// key and the value follow it.
 const HEADER_BYTES: usize = 38;
-const CHECKSUM: std::ops::Range<usize> = 4..20;
+const CHECKSUM_RANGE_IN_HEADER: std::ops::Range<usize> = 4..20;
 
 /// Values larger than this bypass fjall's cache, where they would evict the records. The kernel's page cache holds them anyway.
 const MAX_CACHED_BYTES: u32 = 8 << 10;
@@ -27,7 +27,7 @@ struct Pointer {
 }
 
 impl Pointer {
-    fn of(entry: &InternalValue) -> Option<Self> {
+    fn decode_from_entry(entry: &InternalValue) -> Option<Self> {
         if entry.key.value_type != ValueType::Indirection {
             return None;
         }
@@ -37,7 +37,7 @@ impl Pointer {
 
 /// The range in a value file that holds an entry's value, including header and key.
 pub(super) fn locate(tree: &AnyTree, entry: &InternalValue) -> Option<FileRange> {
-    let Pointer { offset, file, length } = Pointer::of(entry)?;
+    let Pointer { offset, file, length } = Pointer::decode_from_entry(entry)?;
     Some(FileRange {
         path: tree.current_version().blob_files.get(file)?.path().to_owned(),
         offset,
@@ -48,7 +48,7 @@ pub(super) fn locate(tree: &AnyTree, entry: &InternalValue) -> Option<FileRange>
 /// Reads an entry's value directly from its value file, if the value is large. Returns `None` after any failure. The caller
 /// then asks lsm-tree, which reports damage, and can still read a file that a compaction has just replaced.
 pub(super) fn read_large(tree: &AnyTree, entry: &InternalValue) -> Option<Bytes> {
-    Pointer::of(entry).filter(|pointer| pointer.length > MAX_CACHED_BYTES)?;
+    Pointer::decode_from_entry(entry).filter(|pointer| pointer.length > MAX_CACHED_BYTES)?;
     let range = locate(tree, entry)?;
     let mut stored = vec![0; range.length as usize];
     File::open(range.path)
@@ -58,7 +58,8 @@ pub(super) fn read_large(tree: &AnyTree, entry: &InternalValue) -> Option<Bytes>
 
     let key = &*entry.key.user_key;
     let (header, content) = stored.split_at_checked(HEADER_BYTES)?;
-    let is_intact = content.starts_with(key) && *header.get(CHECKSUM)? == xxh3_128(content).to_le_bytes();
+    let is_intact =
+        content.starts_with(key) && *header.get(CHECKSUM_RANGE_IN_HEADER)? == xxh3_128(content).to_le_bytes();
     if !is_intact {
         return None;
     }

@@ -65,7 +65,9 @@ fn with_blocked_worker(space: Keyspace, octets: usize, batches: u64) -> u64 {
             done.send(()).unwrap();
         }
     });
-    until("the writer waits for the worker", || engine.backpressure.waits());
+    until("the writer waits for the worker", || {
+        engine.backpressure.is_writer_waiting()
+    });
     let most = held(&engine, space);
     assert!(over.try_recv().is_err(), "nothing held the writer up");
     drop(lock);
