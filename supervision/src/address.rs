@@ -38,7 +38,7 @@ pub enum CallError {
 pub struct Unavailable;
 
 /// A timeout so long that adding it to the clock would overflow is replaced by one year.
-pub(crate) const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(86_400 * 365);
+pub(crate) const TIMEOUT_IN_PLACE_OF_OVERFLOW: Duration = Duration::from_secs(86_400 * 365);
 
 impl<M: Send + 'static> Address<M> {
     pub(crate) fn new(slot: Arc<Slot>) -> Self {
@@ -163,7 +163,9 @@ impl<M: Send + 'static> AddressWithSubject<'_, M> {
         msg: impl FnOnce(Reply<R>) -> M,
     ) -> Result<R, CallError> {
         let now = Instant::now();
-        let deadline = now.checked_add(deadline).unwrap_or(now + OVERFLOW_TIMEOUT);
+        let deadline = now
+            .checked_add(deadline)
+            .unwrap_or(now + TIMEOUT_IN_PLACE_OF_OVERFLOW);
         let (reply, answer) = Reply::pair();
         let message = SentMessage::new(msg(reply), NanoInstant::at(now), self.subject);
 
@@ -179,7 +181,7 @@ impl<M: Send + 'static> AddressWithSubject<'_, M> {
         match timeout_at(deadline, answer).await {
             Ok(Ok(answer)) => Ok(answer),
             // The actor ended before it began to handle the message, so a retry is safe.
-            Ok(Err(_dropped)) if !slot.may_have_begun(sequence) => Err(CallError::Unavailable),
+            Ok(Err(_dropped)) if !slot.may_have_begun_handling(sequence) => Err(CallError::Unavailable),
             Ok(Err(_)) | Err(_) => Err(CallError::Unknown),
         }
     }

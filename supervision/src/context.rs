@@ -49,7 +49,7 @@ impl<M: Send + 'static> Context<M> {
     /// How often actors of the tree have crashed while handling a message about `subject`, such as one email. Counts are kept for
     /// at most [`crate::CRASH_SUBJECTS`] subjects.
     pub fn crashes(&self, subject: Subject) -> u32 {
-        self.run.tree.crashes.of(subject)
+        self.run.tree.crashes.crash_count(subject)
     }
 
     /// The report of the last crash while handling a message about `subject`, if it is among the latest [`crate::CRASH_REPORTS`]
@@ -69,7 +69,7 @@ impl<M: Send + 'static> Context<M> {
         let tree = Arc::clone(&self.run.tree);
         async move {
             loop {
-                let crash = tree.crashes.take().await;
+                let crash = tree.crashes.next_report().await;
                 handle(crash).await;
             }
         }
@@ -77,7 +77,7 @@ impl<M: Send + 'static> Context<M> {
 
     /// Makes an empty set of tasks. Its tasks end with this actor, and crash this actor if they panic or fail.
     pub fn tasks<T: Send + 'static>(&self) -> Tasks<T> {
-        Tasks::of(Some(self.run.task_owner()))
+        Tasks::with_owner(Some(self.run.task_owner()))
     }
 
     /// Reports a panic that a task has caught with [`crate::catching`] because the panic concerns only `subject`, such as one

@@ -121,7 +121,7 @@ impl SharedCrashHistory {
         if let Some(subject) = report.subject
             && report.kind != CrashKind::Killed
         {
-            history.count(subject);
+            history.count_crash(subject);
         }
 
         if history.latest.len() >= CRASH_REPORTS {
@@ -133,17 +133,17 @@ impl SharedCrashHistory {
     }
 
     /// Waits for the oldest crash report that no earlier call has returned.
-    pub(crate) async fn take(&self) -> Arc<CrashReport> {
+    pub(crate) async fn next_report(&self) -> Arc<CrashReport> {
         loop {
             let added = self.added.notified();
-            if let Some(report) = self.history().take() {
+            if let Some(report) = self.history().take_next_report() {
                 return report;
             }
             added.await;
         }
     }
 
-    pub(crate) fn of(&self, subject: Subject) -> u32 {
+    pub(crate) fn crash_count(&self, subject: Subject) -> u32 {
         self.history()
             .subjects
             .get(&subject)
@@ -165,14 +165,14 @@ impl SharedCrashHistory {
 }
 
 impl CrashHistory {
-    fn take(&mut self) -> Option<Arc<CrashReport>> {
+    fn take_next_report(&mut self) -> Option<Arc<CrashReport>> {
         self.untaken = self.untaken.checked_sub(1)?;
         self.latest.iter().nth_back(self.untaken).cloned()
     }
 
     /// Counts a crash that happened while `subject`, such as an email, was handled. If the table is full, first evicts the subject
     /// whose last crash is oldest.
-    fn count(&mut self, subject: Subject) {
+    fn count_crash(&mut self, subject: Subject) {
         if self.subjects.len() >= CRASH_SUBJECTS && !self.subjects.contains_key(&subject) {
             let oldest = self.subjects.iter().min_by_key(|(_, (_, last))| *last);
             if let Some(oldest) = oldest.map(|(subject, _)| *subject) {
@@ -229,11 +229,11 @@ mod tests {
             (CrashKind::Start, 3),
         ] {
             crashes.add(report(kind, Some(7)));
-            assert_eq!(crashes.of(subject), expected, "{kind:?}");
+            assert_eq!(crashes.crash_count(subject), expected, "{kind:?}");
         }
-        assert_eq!(crashes.of(Subject::new("account", 7)), 0);
+        assert_eq!(crashes.crash_count(Subject::new("account", 7)), 0);
         crashes.forget(subject);
-        assert_eq!(crashes.of(subject), 0);
+        assert_eq!(crashes.crash_count(subject), 0);
         assert_eq!(crashes.latest().len(), 4);
     }
 
@@ -245,7 +245,7 @@ mod tests {
         }
         crashes.add(report(CrashKind::Panic, Some(0)));
         crashes.add(report(CrashKind::Panic, Some(u128::MAX)));
-        let of = |id| crashes.of(Subject::new("message", id));
+        let of = |id| crashes.crash_count(Subject::new("message", id));
         assert_eq!((of(0), of(1), of(2), of(u128::MAX)), (2, 0, 1, 1));
         assert_eq!(crashes.latest().len(), CRASH_REPORTS);
     }

@@ -165,7 +165,7 @@ impl Mailbox {
     /// Suspends the actor: it handles only requests from `controls` until their sender is dropped. Returns false if it is
     /// ending.
     pub(crate) fn suspend(&self, controls: mpsc::UnboundedReceiver<Control>) -> bool {
-        let mut details = self.details();
+        let mut details = self.lock_state();
         details.controls.push_back(controls);
         self.suspended.store(true, Relaxed);
         drop(details);
@@ -174,11 +174,11 @@ impl Mailbox {
 
     /// Takes the oldest pending request to suspend the actor. The result is the channel on which the suspended actor receives
     /// control requests.
-    pub(crate) fn take_suspension(&self) -> Option<mpsc::UnboundedReceiver<Control>> {
+    pub(crate) fn take_suspend_request(&self) -> Option<mpsc::UnboundedReceiver<Control>> {
         if !self.suspended.load(Relaxed) {
             return None;
         }
-        let mut details = self.details();
+        let mut details = self.lock_state();
         let controls = details.controls.pop_front();
         self.suspended.store(controls.is_some(), Relaxed);
         controls
@@ -191,7 +191,7 @@ impl Mailbox {
             self.begun.store(message.sequence, Relaxed);
         }
         if message.subject.is_some() {
-            self.details().subject = message.subject;
+            self.lock_state().subject = message.subject;
         }
     }
 
@@ -204,7 +204,7 @@ impl Mailbox {
             self.longest.store(nanos, Relaxed);
         }
         if had_subject {
-            self.details().subject = None;
+            self.lock_state().subject = None;
         }
         add(&self.handled, 1);
     }
@@ -216,11 +216,11 @@ impl Mailbox {
     }
 
     /// The sequence numbers of the last message sent, and of the last message whose handling has begun.
-    pub(crate) fn sequences(&self) -> (u64, u64) {
+    pub(crate) fn last_sent_and_begun_numbers(&self) -> (u64, u64) {
         (self.sent.load(Relaxed), self.begun.load(Relaxed))
     }
 
-    pub(crate) fn read(&self, now: NanoInstant) -> MailboxCounters {
+    pub(crate) fn read_counters(&self, now: NanoInstant) -> MailboxCounters {
         let depth = self.depth();
         MailboxCounters {
             depth,
@@ -228,11 +228,11 @@ impl Mailbox {
             handled: self.handled.load(Relaxed).saturating_sub(self.first),
             busy: Duration::from_nanos(self.busy.load(Relaxed)),
             longest: Duration::from_nanos(self.longest.load(Relaxed)),
-            subject: self.details().subject,
+            subject: self.lock_state().subject,
         }
     }
 
-    fn details(&self) -> MutexGuard<'_, LockedMailboxState> {
+    fn lock_state(&self) -> MutexGuard<'_, LockedMailboxState> {
         self.details.lock()
     }
 }

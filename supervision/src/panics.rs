@@ -54,12 +54,12 @@ pub fn watch_panics() {
         let print = panic::take_hook();
         panic::set_hook(Box::new(move |panic| {
             print(panic);
-            note_panic(panic);
+            record_panic_in_hook(panic);
         }));
     });
 }
 
-fn note_panic(panic: &PanicHookInfo<'_>) {
+fn record_panic_in_hook(panic: &PanicHookInfo<'_>) {
     let message = panic.payload_as_str().unwrap_or(NO_MESSAGE);
     let text = truncate_text(match panic.location() {
         Some(location) => format!("{message} (at {location})"),
@@ -91,7 +91,7 @@ pub fn report_panic(place: &str, text: String) {
 }
 
 /// Waits for the oldest panic that has no crash report yet.
-pub(crate) async fn next_unowned() -> UnownedPanic {
+pub(crate) async fn next_unowned_panic() -> UnownedPanic {
     loop {
         let added = PANIC_ADDED.notified();
         if let Some(panic) = UNREPORTED_PANICS.lock().pop_front() {
@@ -213,7 +213,7 @@ pub(crate) fn injected_panic() -> ! {
 }
 
 /// Calls a function and returns the message of a panic as an error.
-pub(crate) fn catch<T>(function: impl FnOnce() -> T) -> Result<T, String> {
+pub(crate) fn catch_panic_as_text<T>(function: impl FnOnce() -> T) -> Result<T, String> {
     catch_panic(function).map_err(CaughtPanic::into_text)
 }
 
@@ -222,7 +222,7 @@ pub(crate) fn catch<T>(function: impl FnOnce() -> T) -> Result<T, String> {
 pub fn catching<F: Future + ?Sized>(
     mut future: Pin<&mut F>,
 ) -> impl Future<Output = Result<F::Output, String>> {
-    poll_fn(move |cx| match catch(|| future.as_mut().poll(cx)) {
+    poll_fn(move |cx| match catch_panic_as_text(|| future.as_mut().poll(cx)) {
         Ok(poll) => poll.map(Ok),
         Err(panic) => Poll::Ready(Err(panic)),
     })
@@ -232,15 +232,18 @@ pub fn catching<F: Future + ?Sized>(
 mod tests {
     use std::pin::pin;
 
-    use super::{catch, catching};
+    use super::{catch_panic_as_text, catching};
 
     #[tokio::test]
     async fn returns_the_message_of_a_panic() {
         assert_eq!(catching(pin!(async { 7 })).await, Ok(7));
         let panics = async { panic!("boom {}", 7) };
         assert_eq!(catching(pin!(panics)).await, Err::<(), _>("boom 7".to_owned()));
-        assert_eq!(catch(|| panic!("boom")), Err::<(), _>("boom".to_owned()));
-        let odd = catch(|| std::panic::panic_any(7));
+        assert_eq!(
+            catch_panic_as_text(|| panic!("boom")),
+            Err::<(), _>("boom".to_owned())
+        );
+        let odd = catch_panic_as_text(|| std::panic::panic_any(7));
         assert_eq!(odd, Err::<(), _>("a panic without a message".to_owned()));
     }
 }

@@ -28,7 +28,7 @@ pub use self::dynamic::{Dynamic, Reservation};
 
 /// A dynamic supervisor keeps entries for on-demand children that are not running. Entries that no address points to are removed
 /// whenever the table has doubled in size, but not while it is smaller than this.
-const MIN_SLOTS_FOR_SWEEP: usize = 1024;
+const MIN_CHILDREN_BEFORE_CLEANUP: usize = 1024;
 
 /// Why a dynamic child was not started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -82,7 +82,7 @@ struct PoolChild {
     slot: Arc<Slot>,
     spawn: SpawnFn,
     /// Counts the child towards the supervisor's limit on children; `None` if the child is neither running nor being restarted.
-    counted: Option<CountedChild>,
+    counted: Option<CapacityPermit>,
     /// The child's recent restarts. Allocated at the first crash, to save memory.
     restarts: Option<Box<RecentRestarts>>,
     /// The timer of the child's restart backoff, or of its deadline to stop.
@@ -97,9 +97,9 @@ struct PoolChild {
 }
 
 /// Occupies one place under the pool's limit on children, until this value is dropped.
-struct CountedChild(Arc<Pool>);
+struct CapacityPermit(Arc<Pool>);
 
-impl Drop for CountedChild {
+impl Drop for CapacityPermit {
     fn drop(&mut self) {
         self.0.taken.fetch_sub(1, Relaxed);
     }
@@ -116,13 +116,13 @@ impl Pool {
             table: Mutex::new(PoolTable {
                 status: PoolStatus::Down,
                 children: HashMap::new(),
-                sweep_at: MIN_SLOTS_FOR_SWEEP,
+                sweep_at: MIN_CHILDREN_BEFORE_CLEANUP,
             }),
         })
     }
 
     /// Makes the entry in the supervision tree (the slot) for the dynamic supervisor's own actor.
-    fn slot(self: &Arc<Self>, name: &str) -> Arc<Slot> {
+    fn make_supervisor_slot(self: &Arc<Self>, name: &str) -> Arc<Slot> {
         let below = SlotChildren::Pool(Arc::<Self>::clone(self));
         Slot::new(Arc::from(name), PoolActor::CLASS, below, Phase::Waiting)
     }
@@ -139,11 +139,11 @@ impl Pool {
     }
 
     /// Counts one more child towards the limit on children, until the result is dropped.
-    fn reserve_capacity(self: &Arc<Self>) -> Result<CountedChild, StartError> {
+    fn reserve_capacity(self: &Arc<Self>) -> Result<CapacityPermit, StartError> {
         let limit = self.limit.load(Relaxed);
         let take = |taken| (taken < limit).then_some(taken + 1);
         match self.taken.try_update(Relaxed, Relaxed, take) {
-            Ok(_) => Ok(CountedChild(Arc::clone(self))),
+            Ok(_) => Ok(CapacityPermit(Arc::clone(self))),
             Err(_) => Err(StartError::LimitReached),
         }
     }
@@ -164,10 +164,10 @@ impl DynamicChildren for Pool {
         table.children.get(key).map(|child| Arc::clone(&child.slot))
     }
 
-    fn start_idle(self: Arc<Self>, slot: &Arc<Slot>) -> bool {
+    fn start_idle_child(self: Arc<Self>, slot: &Arc<Slot>) -> bool {
         let (run, spawn) = {
             let mut table = self.table();
-            let run = match table.status.run_if_open() {
+            let run = match table.status.current_run_if_accepting_children() {
                 Ok(run) => Arc::clone(run),
                 // The child cannot start now. Tell the caller to keep waiting only if the supervisor is down, since it will then be
                 // restarted.
@@ -227,7 +227,7 @@ impl DynamicChildren for Pool {
 }
 
 impl PoolStatus {
-    fn run_if_open(&self) -> Result<&Arc<Run>, StartError> {
+    fn current_run_if_accepting_children(&self) -> Result<&Arc<Run>, StartError> {
         match self {
             Self::Open(run) => Ok(run),
             Self::Down => Err(StartError::Down),
@@ -255,7 +255,11 @@ impl PoolTable {
         }
         let is_used = |slot: &Arc<Slot>| slot.phase() != Phase::Idle || Arc::strong_count(slot) > 1;
         self.children.retain(|_, child| is_used(&child.slot));
-        self.sweep_at = self.children.len().saturating_mul(2).max(MIN_SLOTS_FOR_SWEEP);
+        self.sweep_at = self
+            .children
+            .len()
+            .saturating_mul(2)
+            .max(MIN_CHILDREN_BEFORE_CLEANUP);
     }
 
     /// Removes the table entry of a child that has ended and is not restarted. The entry stays if the child is started on demand, or

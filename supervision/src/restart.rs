@@ -60,7 +60,7 @@ pub(crate) struct RecentRestarts(VecDeque<Instant>);
 
 impl RecentRestarts {
     /// Counts a restart and returns its number within the period, from 1. Returns `None` if the restart would exceed the limit.
-    pub(crate) fn count(&mut self, intensity: Intensity, now: Instant) -> Option<u32> {
+    pub(crate) fn count_if_within_limit(&mut self, intensity: Intensity, now: Instant) -> Option<u32> {
         self.0
             .retain(|at| now.saturating_duration_since(*at) < intensity.period);
         let count = u32::try_from(self.0.len()).ok()?.checked_add(1)?;
@@ -78,7 +78,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_
 /// The delay before a restart, where `restart` is 1 for the first restart within the sliding window, 2 for the second, and so on. The
 /// first restart is immediate. Later delays lie between 50 % and 100 % of an exponential backoff. The jitter depends on the child's
 /// name, so that children that crashed together do not restart together.
-fn backoff(restart: u32, name: &str) -> Duration {
+fn restart_delay(restart: u32, name: &str) -> Duration {
     let half = BACKOFF.wait_after(restart.saturating_sub(1)) / 2;
     let mut hasher = DefaultHasher::new();
     (name, restart).hash(&mut hasher);
@@ -87,8 +87,8 @@ fn backoff(restart: u32, name: &str) -> Duration {
 }
 
 /// Logs that a child will be restarted, and returns the delay before the restart.
-pub(crate) fn log_restart(restart: u32, slot: &Slot) -> Duration {
-    let wait = backoff(restart, &slot.name);
+pub(crate) fn log_restart_and_get_delay(restart: u32, slot: &Slot) -> Duration {
+    let wait = restart_delay(restart, &slot.name);
     tracing::warn!(
         path = slot.path(),
         restart,
@@ -104,7 +104,7 @@ mod tests {
 
     use tokio::time::Instant;
 
-    use super::{Intensity, RecentRestarts, backoff};
+    use super::{Intensity, RecentRestarts, restart_delay};
 
     #[test]
     fn counts_restarts_of_the_period() {
@@ -124,7 +124,7 @@ mod tests {
             let intensity = Intensity::new(allowed, Duration::from_millis(1000));
             let mut restarts = RecentRestarts::default();
             for (at, expected) in failures {
-                let count = restarts.count(intensity, start + Duration::from_millis(*at));
+                let count = restarts.count_if_within_limit(intensity, start + Duration::from_millis(*at));
                 assert_eq!(
                     count.unwrap_or(0),
                     *expected,
@@ -146,16 +146,16 @@ mod tests {
         ] {
             let longest = Duration::from_millis(longest);
             for name in ["a", "b", "c"] {
-                let wait = backoff(restart, name);
+                let wait = restart_delay(restart, name);
                 assert!(
                     wait >= longest / 2 && wait <= longest,
                     "restart {restart}: {wait:?}"
                 );
             }
-            assert_ne!(backoff(restart, "a"), backoff(restart, "b"));
+            assert_ne!(restart_delay(restart, "a"), restart_delay(restart, "b"));
         }
         assert_eq!(
-            (backoff(0, "a"), backoff(1, "a")),
+            (restart_delay(0, "a"), restart_delay(1, "a")),
             (Duration::ZERO, Duration::ZERO)
         );
     }

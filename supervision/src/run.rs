@@ -94,7 +94,7 @@ impl Run {
             .as_ref()
             .is_some_and(|parent| parent.closed.load(Ordering::SeqCst));
         if is_closed || slot.phase() == Phase::Closed {
-            run.end(EndReason::Stopped);
+            run.record_end_reason(EndReason::Stopped);
             return;
         }
 
@@ -119,7 +119,7 @@ impl Run {
     }
 
     /// Records why this execution of the actor ends, unless a reason has been recorded already.
-    pub(crate) fn end(&self, end: EndReason) {
+    pub(crate) fn record_end_reason(&self, end: EndReason) {
         self.kill_switch.state().end.get_or_insert(end);
     }
 
@@ -129,7 +129,7 @@ impl Run {
             owner.end();
         }
         if let Some(mailbox) = self.slot.release_actor() {
-            let counters = mailbox.read(NanoInstant::NEVER);
+            let counters = mailbox.read_counters(NanoInstant::NEVER);
             self.tree.update_class_totals(self.slot.class, |totals| {
                 totals.handled += counters.handled;
                 totals.busy += counters.busy;
@@ -138,7 +138,7 @@ impl Run {
     }
 
     /// Prevents further starts of children.
-    pub(crate) fn close(&self) {
+    pub(crate) fn forbid_child_starts(&self) {
         self.closed.store(true, Ordering::SeqCst);
     }
 
@@ -197,7 +197,7 @@ impl Drop for Run {
             Some(parent) => parent.send_event(Event::Ended(Arc::clone(&self.slot), crash)),
             None => {
                 self.slot.close();
-                self.tree.ended(crash);
+                self.tree.record_end(crash);
             }
         }
     }

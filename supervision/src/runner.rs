@@ -21,7 +21,7 @@ use crate::end::EndReason;
 use crate::error::ActorError;
 use crate::inspection::Inspection;
 use crate::mailbox::{AnyMessage, Control, Envelope, Mailbox, NanoInstant, SentMessage};
-use crate::panics::{catch, catching, injected_panic};
+use crate::panics::{catch_panic_as_text, catching, injected_panic};
 use crate::run::{Run, SpawnFn};
 use crate::settings::Settings;
 use crate::slot::{Phase, SlotChildren};
@@ -36,9 +36,9 @@ pub(crate) fn make_spawn_fn<A: Actor>(
 /// Starts an actor. If the start fails, `run` is dropped, which notifies the supervisor.
 pub(crate) fn spawn<A: Actor>(run: Arc<Run>, make_args: impl FnOnce(&Settings, &str) -> A::Args) {
     let settings = run.tree.settings();
-    let args = match catch(|| make_args(&settings, &run.slot.name)) {
+    let args = match catch_panic_as_text(|| make_args(&settings, &run.slot.name)) {
         Ok(args) => args,
-        Err(panic) => return run.end(start_failed(panic)),
+        Err(panic) => return run.record_end_reason(start_failed(panic)),
     };
 
     let start: PreStartFn = Box::new(|run, mailbox| {
@@ -59,7 +59,7 @@ pub(crate) fn spawn<A: Actor>(run: Arc<Run>, make_args: impl FnOnce(&Settings, &
 fn spawn_runner(startup: Startup) {
     let run = Arc::clone(&startup.run);
     if let Err(error) = ActorRuntime::spawn_instant(None, Runner, startup) {
-        run.end(start_failed(error.to_string()));
+        run.record_end_reason(start_failed(error.to_string()));
     }
 }
 
@@ -162,7 +162,7 @@ impl ractor::Actor for Runner {
             Ok(Err(panic)) => format!("panicked: {panic}"),
             Err(_elapsed) => format!("not started within {:?}", startup.limit),
         };
-        run.end(start_failed(error.clone()));
+        run.record_end_reason(start_failed(error.clone()));
         Err(error.into())
     }
 
@@ -197,7 +197,7 @@ impl ractor::Actor for Runner {
     }
 
     async fn post_stop(&self, _: ActorRef<Envelope>, actor: &mut RunningActor) -> RactorResult {
-        actor.run.end(EndReason::Stopped);
+        actor.run.record_end_reason(EndReason::Stopped);
         Ok(())
     }
 }
@@ -206,7 +206,7 @@ impl RunningActor {
     async fn receive(&mut self, envelope: Envelope) -> RactorResult {
         // A suspended actor stays in this loop, and handles only the framework's control requests (such as inspection), until it is
         // resumed.
-        while let Some(mut controls) = self.mailbox.take_suspension() {
+        while let Some(mut controls) = self.mailbox.take_suspend_request() {
             while let Some(control) = controls.recv().await {
                 Box::pin(self.handle_control(control)).await?;
             }
@@ -248,12 +248,12 @@ impl RunningActor {
                 }
                 drained.map(|drained| drained.map(|_| ()))
             }
-            Control::Inspect(reply) => catch(|| self.instance.inspect()).map(|inspection| {
+            Control::Inspect(reply) => catch_panic_as_text(|| self.instance.inspect()).map(|inspection| {
                 let _ = reply.send(inspection);
                 Ok(())
             }),
             Control::Suspend => Ok(Ok(())),
-            Control::Panic => catch(|| injected_panic()),
+            Control::Panic => catch_panic_as_text(|| injected_panic()),
         };
         self.crash_on_failure(outcome, None)
     }
@@ -291,7 +291,7 @@ impl RunningActor {
             Err(panic) => (CrashKind::Panic, panic),
         };
 
-        self.run.end(EndReason::Crashed {
+        self.run.record_end_reason(EndReason::Crashed {
             kind,
             text: text.clone(),
             subject,

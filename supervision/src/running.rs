@@ -13,7 +13,7 @@ use crate::crash::{CrashKind, CrashReport, Subject, truncate_text};
 use crate::end::EndReason;
 use crate::inspection::Inspection;
 use crate::mailbox::{Control, MailboxCounters, NanoInstant, SentMessage};
-use crate::panics::{UNOWNED_CLASS, next_unowned};
+use crate::panics::{UNOWNED_CLASS, next_unowned_panic};
 use crate::run::Event;
 use crate::settings::Settings;
 use crate::slot::{DynamicChildren, Phase, Slot, SlotChildren};
@@ -160,7 +160,7 @@ impl Running {
 
         let _ = walk_slots(&self.root, "", usize::MAX, &mut |slot, _| {
             let mailbox = slot.mailbox();
-            let counters = mailbox.as_deref().map(|mailbox| mailbox.read(now));
+            let counters = mailbox.as_deref().map(|mailbox| mailbox.read_counters(now));
             let counters = counters.unwrap_or_default();
             let sums = classes.entry(slot.class).or_default();
             sums.actors += 1;
@@ -251,7 +251,7 @@ impl Running {
     /// [`crate::watch_panics`]. Such a report has the class [`UNOWNED_CLASS`], and the name of the thread instead of a path.
     pub async fn list_unowned_panics(&self) -> Infallible {
         loop {
-            let panic = next_unowned().await;
+            let panic = next_unowned_panic().await;
             self.tree.add_crash(&Arc::new(CrashReport {
                 path: panic.place,
                 class: UNOWNED_CLASS,
@@ -372,7 +372,7 @@ impl Running {
     /// How often actors have crashed while handling a message about `subject`, such as one email. Counts are kept for at most
     /// [`crate::CRASH_SUBJECTS`] subjects.
     pub fn crashes(&self, subject: Subject) -> u32 {
-        self.tree.crashes.of(subject)
+        self.tree.crashes.crash_count(subject)
     }
 
     /// Resets to zero the count of crashes that `subject`, such as one email, has caused.
@@ -440,7 +440,9 @@ fn join_path(parent_path: &str, name: &str) -> String {
 
 fn make_row(slot: &Slot, parent_path: &str) -> Row {
     let mailbox = slot.mailbox();
-    let reading = mailbox.as_deref().map(|mailbox| mailbox.read(NanoInstant::now()));
+    let reading = mailbox
+        .as_deref()
+        .map(|mailbox| mailbox.read_counters(NanoInstant::now()));
     let MailboxCounters {
         depth,
         oldest,

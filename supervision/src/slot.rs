@@ -75,7 +75,7 @@ pub(crate) trait DynamicChildren: Send + Sync {
 
     /// Starts an on-demand child that is not running: now, or as soon as its previous instance has ended. Returns false if the child
     /// cannot be started.
-    fn start_idle(self: Arc<Self>, slot: &Arc<Slot>) -> bool;
+    fn start_idle_child(self: Arc<Self>, slot: &Arc<Slot>) -> bool;
 
     /// Ends a child at once, together with its companion task (such as the task that owns its socket).
     fn expel(&self, slot: &Arc<Slot>);
@@ -126,7 +126,7 @@ pub(crate) struct SlotState {
     /// The channel that carries control requests (such as inspection) to a suspended actor. Dropping it resumes the actor.
     controls: Option<mpsc::UnboundedSender<Control>>,
     /// Two sequence numbers from before the actor last ended: of the last message that was sent to it, and of the last message that it
-    /// began to handle. See [`Mailbox::sequences`].
+    /// began to handle. See [`Mailbox::last_sent_and_begun_numbers`].
     sequences: (u64, u64),
 }
 
@@ -188,7 +188,7 @@ impl Slot {
         match (self.phase(), parent.as_ref().map(|parent| &parent.below)) {
             (Phase::Parked | Phase::Closed, _) => false,
             (Phase::Idle | Phase::Passivating | Phase::Waiting, Some(SlotChildren::Pool(pool))) => {
-                Arc::clone(pool).start_idle(self)
+                Arc::clone(pool).start_idle_child(self)
             }
             (Phase::Idle, _) => false,
             _ => true,
@@ -239,7 +239,7 @@ impl Slot {
     }
 
     /// Whether an actor may have begun to handle a message whose reply was dropped.
-    pub(crate) fn may_have_begun(&self, sequence: u64) -> bool {
+    pub(crate) fn may_have_begun_handling(&self, sequence: u64) -> bool {
         let (last, begun) = self.state().sequences;
         // The message was sent before the actor last ended, so use the counters that were saved at that end.
         if sequence <= last {
@@ -248,7 +248,7 @@ impl Slot {
         let mailbox = self.mailbox();
         mailbox
             .as_deref()
-            .is_none_or(|mailbox| sequence <= mailbox.sequences().1)
+            .is_none_or(|mailbox| sequence <= mailbox.last_sent_and_begun_numbers().1)
     }
 
     /// Sends a control request. Returns false if the actor is not running.
@@ -336,7 +336,7 @@ impl Slot {
         let mut state = self.state();
         let mailbox = self.mailbox.swap(None);
         if let Some(mailbox) = &mailbox {
-            state.sequences = mailbox.sequences();
+            state.sequences = mailbox.last_sent_and_begun_numbers();
         }
         state.controls = None;
         let phase = self.phase();

@@ -32,7 +32,7 @@ pub(crate) enum ChildStage {
 
 impl Strategy {
     /// The positions of the children that are restarted together with the child at `index`, including that child.
-    pub(crate) fn restarted_together(self, index: usize, children: usize) -> Range<usize> {
+    pub(crate) fn positions_restarted_together(self, index: usize, children: usize) -> Range<usize> {
         match self {
             Self::OneForOne => index..index.saturating_add(1).min(children),
             Self::OneForAll => 0..children,

@@ -26,7 +26,7 @@ pub fn boxed<T>(task: impl Future<Output = T> + Send + 'static) -> Pin<Box<dyn F
 type TaskFuture<T> = Pin<Box<dyn Future<Output = Result<T, ActorError>> + Send>>;
 
 /// How a task of [`Tasks`] has ended.
-enum Outcome<T> {
+enum TaskOutcome<T> {
     Returned(T),
     /// The task's actor has ended or crashed, perhaps because of this task.
     Interrupted,
@@ -40,7 +40,7 @@ enum Outcome<T> {
 /// its supervisor sees a crash that names the task. This happens whether or not the task is ever joined.
 #[must_use = "dropping the set ends its tasks"]
 pub struct Tasks<T = ()> {
-    set: JoinSet<Outcome<T>>,
+    set: JoinSet<TaskOutcome<T>>,
     owner: Option<Arc<TaskOwner>>,
     /// The runtime on which tasks are spawned; `None` means the runtime of the caller.
     runtime: Option<Handle>,
@@ -52,7 +52,7 @@ impl<T> UnwindSafe for Tasks<T> {}
 impl<T> RefUnwindSafe for Tasks<T> {}
 
 impl<T: Send + 'static> Tasks<T> {
-    pub(crate) fn of(owner: Option<Arc<TaskOwner>>) -> Self {
+    pub(crate) fn with_owner(owner: Option<Arc<TaskOwner>>) -> Self {
         Self {
             set: JoinSet::new(),
             owner,
@@ -66,7 +66,7 @@ impl<T: Send + 'static> Tasks<T> {
     /// Anywhere else, such as in [`crate::Actor::handle`], a task's panic or failure continues as a panic in the code that
     /// joins the task. If the task is never joined, the panic is reported like a panic that no actor owns.
     pub fn nested() -> Self {
-        Self::of(TaskOwner::current())
+        Self::with_owner(TaskOwner::current())
     }
 
     /// Makes this set spawn its tasks on `runtime` instead of the caller's runtime.
@@ -90,7 +90,7 @@ impl<T: Send + 'static> Tasks<T> {
     /// Waits for the result of the next task that returns; `None` if no task is left. Safe to cancel.
     pub async fn join_next(&mut self) -> Option<T> {
         while let Some(joined) = self.set.join_next().await {
-            if let Some(result) = result_of(joined) {
+            if let Some(result) = unwrap_joined_task(joined) {
                 return Some(result);
             }
         }
@@ -100,7 +100,7 @@ impl<T: Send + 'static> Tasks<T> {
     /// Returns the result of a task that has already finished, without waiting.
     pub fn try_join_next(&mut self) -> Option<T> {
         while let Some(joined) = self.set.try_join_next() {
-            if let Some(result) = result_of(joined) {
+            if let Some(result) = unwrap_joined_task(joined) {
                 return Some(result);
             }
         }
@@ -255,28 +255,28 @@ async fn supervise<T>(
     owner: Option<Arc<TaskOwner>>,
     name: &'static str,
     mut work: TaskFuture<T>,
-) -> Outcome<T> {
+) -> TaskOutcome<T> {
     if let Some(owner) = owner {
-        return match owner.run(name, work.as_mut()).await {
-            Some(result) => Outcome::Returned(result),
-            None => Outcome::Interrupted,
+        return match owner.run_task(name, work.as_mut()).await {
+            Some(result) => TaskOutcome::Returned(result),
+            None => TaskOutcome::Interrupted,
         };
     }
 
     match catching_panic(work.as_mut()).await {
-        Ok(Ok(result)) => Outcome::Returned(result),
-        Ok(Err(error)) => Outcome::Panicked(CaughtPanic::new(format!("task {name}: {error}"))),
-        Err(panic) => Outcome::Panicked(panic),
+        Ok(Ok(result)) => TaskOutcome::Returned(result),
+        Ok(Err(error)) => TaskOutcome::Panicked(CaughtPanic::new(format!("task {name}: {error}"))),
+        Err(panic) => TaskOutcome::Panicked(panic),
     }
 }
 
 /// Unwraps the result of a joined task, or resumes its panic. Returns `None` for a task that was aborted or interrupted.
-fn result_of<T>(joined: Result<Outcome<T>, JoinError>) -> Option<T> {
+fn unwrap_joined_task<T>(joined: Result<TaskOutcome<T>, JoinError>) -> Option<T> {
     match joined {
-        Ok(Outcome::Returned(result)) => Some(result),
-        Ok(Outcome::Panicked(panic)) => panic.resume(),
+        Ok(TaskOutcome::Returned(result)) => Some(result),
+        Ok(TaskOutcome::Panicked(panic)) => panic.resume(),
         // A `JoinError` is an abort, or a panic in a destructor, which `supervise` cannot catch. The panic hook has reported
         // such a panic.
-        Ok(Outcome::Interrupted) | Err(_) => None,
+        Ok(TaskOutcome::Interrupted) | Err(_) => None,
     }
 }

@@ -147,7 +147,7 @@ impl Tree {
         });
     }
 
-    pub(crate) fn ended(&self, crash: Option<Arc<CrashReport>>) {
+    pub(crate) fn record_end(&self, crash: Option<Arc<CrashReport>>) {
         let end = crash.map_or(Ok(()), |report| Err(Collapsed(report.to_string())));
         self.progress.send_replace(TreePhase::Ended(end));
     }

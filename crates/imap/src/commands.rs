@@ -36,11 +36,11 @@ use crate::{
 };
 
 /// Runs the command that follows a tag.
-pub(crate) async fn run(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
+pub(crate) async fn run_command(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     cx.by_uid = args.space()?.accept("UID ");
     let name = args.word()?;
     cx.may_expunge = cx.by_uid || !matches!(name.as_str(), "FETCH" | "STORE" | "SEARCH" | "SORT" | "THREAD");
-    restricted::check(cx, &name)?;
+    restricted::require_command_allowed(cx, &name)?;
 
     // Catch up with the cluster first, because the client may have seen a newer state on a connection to another node.
     if matches!(name.as_str(), "STATUS" | "LIST" | "NOOP") {

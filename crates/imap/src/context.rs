@@ -68,7 +68,7 @@ impl CommandContext<'_> {
 
         let keywords = view.keywords.all();
         if selected.keywords.replace(keywords.len()) != Some(keywords.len()) {
-            let all = flags::all(keywords);
+            let all = flags::system_flags_and_keywords(keywords);
             let permanent = flags::allowed(&all, rights);
             let may_add = rights.has(Rights::WRITE) && keywords.len() < MAX_MAILBOX_KEYWORDS;
             put!(self.out, "* FLAGS ");
@@ -86,7 +86,7 @@ impl CommandContext<'_> {
     }
 
     /// Reports the messages that the client does not know yet, which gives them sequence numbers.
-    pub(crate) fn report_new(&mut self, view: &Arc<MailboxView>) -> Result<()> {
+    pub(crate) fn report_new_messages(&mut self, view: &Arc<MailboxView>) -> Result<()> {
         let has_recent = !self.session.enabled.rev2;
         let selected = self.session.require_selected()?;
         let new = NumberSet::of_ranges(view.uids().within(selected.uid_next..=u32::MAX));
@@ -149,7 +149,7 @@ impl CommandContext<'_> {
         }
         if self.by_uid && !has_star && highest >= selected.uid_next {
             let view = self.selected_view()?;
-            self.report_new(&view)?;
+            self.report_new_messages(&view)?;
         }
         Ok(self.session.require_selected()?.resolve(set, self.by_uid))
     }
@@ -167,7 +167,7 @@ impl CommandContext<'_> {
     }
 
     /// The FETCH items with which a change of flags is reported, given the extensions that the client has enabled.
-    pub(crate) fn flag_items(&self, with_uid: bool) -> Vec<FetchItem> {
+    pub(crate) fn flag_report_items(&self, with_uid: bool) -> Vec<FetchItem> {
         let enabled = self.session.enabled;
 
         let mut items = Vec::with_capacity(3);

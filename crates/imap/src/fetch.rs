@@ -29,7 +29,7 @@ const MAX_READ_BYTES_PER_TURN: u64 = 4 << 20;
 
 /// The number of messages whose summaries (stored ENVELOPE, BODYSTRUCTURE and main header fields) are read from the store at
 /// once.
-const SUMMARY_BATCH: usize = 128;
+const SUMMARIES_PER_BATCH: usize = 128;
 
 /// The FETCH replies for a set of messages, and how far they are written.
 #[derive(Clone, Debug)]
@@ -80,12 +80,12 @@ impl FetchReplies {
         let needs_summaries = self.items.iter().any(FetchItem::is_in_summary);
         let needs_whole_text = self.items.iter().any(FetchItem::is_whole_text);
         let mut octets_read = 0;
-        if uids.len() as usize > SUMMARY_BATCH {
+        if uids.len() as usize > SUMMARIES_PER_BATCH {
             out.reserve(MAX_OUTPUT_BYTES_PER_TURN + MAX_OUTPUT_BYTES_PER_TURN / 8);
         }
 
         loop {
-            let batch: Vec<&MessageRow> = rows.by_ref().take(SUMMARY_BATCH).collect();
+            let batch: Vec<&MessageRow> = rows.by_ref().take(SUMMARIES_PER_BATCH).collect();
             let uids: Vec<u32> = batch
                 .iter()
                 .filter(|_| needs_summaries)
@@ -109,7 +109,7 @@ impl FetchReplies {
                         .uids
                         .within(row.uid..=u32::MAX)
                         .flat_map(|range| view.range(range));
-                    message.content = self.read_ahead.next(self.mailbox, rest, backend);
+                    message.content = self.read_ahead.content_of_first_row(self.mailbox, rest, backend);
                 }
 
                 let mut reply = PartialReply {
@@ -124,7 +124,7 @@ impl FetchReplies {
                 octets_read += reply.message.octets_read;
             }
 
-            if batch.len() < SUMMARY_BATCH {
+            if batch.len() < SUMMARIES_PER_BATCH {
                 return Ok(true);
             }
 
@@ -277,7 +277,7 @@ fn write_section(
     }
 
     let reader = SectionReader::decoding(message, backend, &section.part, range, section.partial.clone())?;
-    let (size, has_nul) = reader.measure(message, backend)?;
+    let (size, has_nul) = reader.measure_size_and_find_nul(message, backend)?;
     if let SectionForm::DecodedSize = section.form {
         put!(*out, size);
         return Ok(None);

@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// The system flags, and the right to change each. RFC 4314 §4
-const SYSTEM: [(&str, SystemFlags, Rights); 5] = [
+const SYSTEM_FLAGS: [(&str, SystemFlags, Rights); 5] = [
     ("Answered", SystemFlags::ANSWERED, Rights::WRITE),
     ("Flagged", SystemFlags::FLAGGED, Rights::WRITE),
     ("Deleted", SystemFlags::DELETED, Rights::DELETE_MESSAGES),
@@ -27,7 +27,9 @@ pub(crate) fn parse(parser: &mut Parser<'_>) -> Result<Flags> {
         if !is_system {
             keywords.push(Keyword::new(name).map_err(|_| no("[LIMIT] the keyword is too long"))?);
         } else if !name.eq_ignore_ascii_case("Recent") {
-            let known = SYSTEM.iter().find(|(known, ..)| known.eq_ignore_ascii_case(name));
+            let known = SYSTEM_FLAGS
+                .iter()
+                .find(|(known, ..)| known.eq_ignore_ascii_case(name));
             system = system.with(known.ok_or(bad("unknown system flag"))?.1);
         }
         Ok(())
@@ -52,7 +54,7 @@ pub(crate) fn write<'k>(
     out: &mut Vec<u8>,
 ) {
     out.push(b'(');
-    for (name, ..) in SYSTEM.iter().filter(|(_, flag, _)| system.has(*flag)) {
+    for (name, ..) in SYSTEM_FLAGS.iter().filter(|(_, flag, _)| system.has(*flag)) {
         separate_item(out);
         put!(*out, "\\", name);
     }
@@ -64,8 +66,8 @@ pub(crate) fn write<'k>(
 }
 
 /// All system flags and these keywords.
-pub(crate) fn all(keywords: &[Keyword]) -> Flags {
-    let system = SYSTEM
+pub(crate) fn system_flags_and_keywords(keywords: &[Keyword]) -> Flags {
+    let system = SYSTEM_FLAGS
         .iter()
         .fold(SystemFlags::NONE, |all, (_, flag, _)| all.with(*flag));
     Flags::new(system, keywords.iter().cloned())
@@ -73,7 +75,7 @@ pub(crate) fn all(keywords: &[Keyword]) -> Flags {
 
 /// The subset of `flags` that a user with these rights may change.
 pub(crate) fn allowed(flags: &Flags, rights: Rights) -> Flags {
-    let forbidden = SYSTEM.iter().filter(|(.., right)| !rights.has(*right));
+    let forbidden = SYSTEM_FLAGS.iter().filter(|(.., right)| !rights.has(*right));
     let system = forbidden.fold(flags.system, |left, (_, flag, _)| left.without(*flag));
     Flags::new(
         system,

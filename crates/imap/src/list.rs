@@ -114,10 +114,14 @@ impl ListReplies {
                 && patterns.iter().any(|pattern| pattern.matches(name))
         };
 
-        let with_name = |mailbox: VisibleMailbox| (namespace.shown(&mailbox.name), Arc::new(mailbox));
+        let with_name = |mailbox: VisibleMailbox| (namespace.to_shown_name(&mailbox.name), Arc::new(mailbox));
         let mailboxes = Vec::from_iter(namespace.list()?.into_iter().map(with_name));
         let subscriptions = namespace.subscriptions()?;
-        let subscriptions = Vec::from_iter(subscriptions.iter().map(|name| namespace.shown(name.as_str())));
+        let subscriptions = Vec::from_iter(
+            subscriptions
+                .iter()
+                .map(|name| namespace.to_shown_name(name.as_str())),
+        );
 
         let mut entries = build_hierarchy(&mailboxes, &subscriptions, is_listed);
         entries.retain(|entry| request.selects(entry));

@@ -78,7 +78,7 @@ impl Namespace<'_> {
 
     /// The user's domain, if the server is set to abbreviate the owners' addresses in the names of shared mailboxes. Otherwise
     /// the empty string.
-    fn domain(self) -> String {
+    fn abbreviated_owner_domain(self) -> String {
         if !self.backend.naming().has_short_owners {
             return String::new();
         }
@@ -87,13 +87,15 @@ impl Namespace<'_> {
     }
 
     /// Converts a stored name to the form that is shown to clients, with the configured namespace prefixes.
-    pub(crate) fn shown(self, name: &str) -> String {
-        self.backend.naming().shown(name, &self.domain())
+    pub(crate) fn to_shown_name(self, name: &str) -> String {
+        self.backend
+            .naming()
+            .shown(name, &self.abbreviated_owner_domain())
     }
 
     /// Converts a stored name to the form that is shown to clients, and encodes it for a reply.
     pub(crate) fn encode(self, name: &str) -> String {
-        self.encode_shown(&self.shown(name))
+        self.encode_shown(&self.to_shown_name(name))
     }
 
     /// Encodes a mailbox name that already has the configured namespace prefix for a reply: with the client's separator and
@@ -114,11 +116,16 @@ impl Namespace<'_> {
         let checked = |name: &str| MailboxName::new(name).map_err(|error| no(format!("[CANNOT] {error}")));
         let decoded = self.decode(given)?;
         let shown = checked(decoded.strip_suffix('/').unwrap_or(&decoded))?;
-        checked(&self.backend.naming().stored(shown.as_str(), &self.domain()))
+        checked(
+            &self
+                .backend
+                .naming()
+                .stored(shown.as_str(), &self.abbreviated_owner_domain()),
+        )
     }
 
     /// Splits a name from the client into the account that owns the mailbox, and the mailbox's name in that account.
-    pub(crate) fn locate(self, given: &str) -> Result<(AccountId, MailboxName)> {
+    pub(crate) fn split_owner_and_name(self, given: &str) -> Result<(AccountId, MailboxName)> {
         let name = self.parse_name(given)?;
         let (first, rest) = name.as_str().split_once('/').unwrap_or((name.as_str(), ""));
 
@@ -153,7 +160,7 @@ impl Namespace<'_> {
     /// Finds a mailbox, and checks that the user has the `needed` rights in it. A mailbox that the user may not see is reported
     /// as nonexistent. RFC 4314 §6
     pub(crate) fn find(self, given: &str, needed: Rights) -> Result<VisibleMailbox> {
-        let (owner, name) = self.locate(given)?;
+        let (owner, name) = self.split_owner_and_name(given)?;
         let found = self.describe_for_user(self.backend.find(owner, &name)?)?;
         if !found
             .rights

@@ -73,7 +73,7 @@ impl Notifications {
     }
 
     /// Compares the mailboxes with the state that was last reported, and returns the untagged replies for the differences.
-    pub(crate) fn update(
+    pub(crate) fn report_changes(
         &mut self,
         namespace: Namespace<'_>,
         selected: Option<MailboxRef>,

@@ -5,10 +5,10 @@ use std::{fmt, ops::RangeInclusive};
 /// A set of positive numbers, stored as sorted ranges. Binary search finds the position of a number, and the number at a
 /// position. So the set of a mailbox's UIDs also maps between UIDs and sequence numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NumberSet(Vec<Run>);
+pub struct NumberSet(Vec<RangeWithOffset>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Run {
+struct RangeWithOffset {
     first: u32,
     last: u32,
     /// How many numbers of the set are smaller than `first`.
@@ -33,7 +33,7 @@ impl NumberSet {
         match self.0.last_mut() {
             _ if first > last => {}
             Some(run) if first - 1 <= run.last => run.last = run.last.max(last),
-            _ => self.0.push(Run { first, last, before }),
+            _ => self.0.push(RangeWithOffset { first, last, before }),
         }
     }
 
@@ -141,7 +141,7 @@ impl FromIterator<u32> for NumberSet {
 /// Displays the set in IMAP's syntax, such as `1:4,7`.
 impl fmt::Display for NumberSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for Run { first, last, before } in &self.0 {
+        for RangeWithOffset { first, last, before } in &self.0 {
             write!(f, "{}{first}", if *before > 0 { "," } else { "" })?;
             if last > first {
                 write!(f, ":{last}")?;
@@ -180,7 +180,7 @@ pub(crate) struct PartialRange {
 }
 
 impl PartialRange {
-    pub(crate) fn of(self, all: &NumberSet) -> NumberSet {
+    pub(crate) fn select_page(self, all: &NumberSet) -> NumberSet {
         let low = self.first.min(self.last);
         let high = self.first.max(self.last);
         let from_end = |position: u32| all.len().saturating_sub(position - 1);

@@ -30,7 +30,7 @@ fn skip_spaces(text: &[u8]) -> &[u8] {
     text.split_at(spaces).1
 }
 
-fn expected(what: &str) -> ImapError {
+fn expected_error(what: &str) -> ImapError {
     bad(format!("expected {what}"))
 }
 
@@ -55,7 +55,7 @@ impl<'a> Parser<'a> {
         let mut rest = self.rest;
         for wanted in text.bytes() {
             rest = match wanted {
-                b' ' => self.after_gap(rest)?,
+                b' ' => self.skip_argument_separator(rest)?,
                 b'(' => skip_spaces(rest.strip_prefix(b"(")?),
                 b')' | b']' => skip_spaces(rest).strip_prefix(&[wanted])?,
                 _ => {
@@ -70,7 +70,7 @@ impl<'a> Parser<'a> {
 
     /// Skips the separator between two arguments at the start of `rest`, and returns the input from the next argument on. Returns
     /// `None` if there is no separator or no further argument.
-    fn after_gap(&self, rest: &'a [u8]) -> Option<&'a [u8]> {
+    fn skip_argument_separator(&self, rest: &'a [u8]) -> Option<&'a [u8]> {
         let read = self.line.get(..self.line.len() - rest.len())?;
         let is_gap = matches!(rest, [b' ' | b'(', ..]) || matches!(read, [.., b')' | b'"']);
         let argument = skip_spaces(rest);
@@ -96,7 +96,7 @@ impl<'a> Parser<'a> {
         if self.accept(text) {
             Ok(self)
         } else {
-            Err(expected(&format!("{text:?}")))
+            Err(expected_error(&format!("{text:?}")))
         }
     }
 
@@ -113,46 +113,48 @@ impl<'a> Parser<'a> {
         if self.rest.iter().all(|byte| *byte == b' ') {
             Ok(())
         } else {
-            Err(expected("the end of the command"))
+            Err(expected_error("the end of the command"))
         }
     }
 
     /// Reads one or more bytes that satisfy `is_part`. `what` names the expected element in the error.
-    fn take_while_part(&mut self, what: &str, is_part: impl Fn(u8) -> bool) -> Result<&'a str> {
+    fn take_matching_bytes(&mut self, what: &str, is_part: impl Fn(u8) -> bool) -> Result<&'a str> {
         let length = self.rest.iter().take_while(|byte| is_part(**byte)).count();
         let text = self
             .rest
             .split_off(..length)
             .and_then(|text| str::from_utf8(text).ok());
-        text.filter(|text| !text.is_empty()).ok_or_else(|| expected(what))
+        text.filter(|text| !text.is_empty())
+            .ok_or_else(|| expected_error(what))
     }
 
     /// Reads the tag at the start of a command.
     pub fn tag(&mut self) -> Result<&'a str> {
-        let tag = self.take_while_part("a tag", |byte| byte != b'+' && (is_atom(byte) || byte == b']'))?;
+        let tag =
+            self.take_matching_bytes("a tag", |byte| byte != b'+' && (is_atom(byte) || byte == b']'))?;
         let is_valid = tag.len() <= MAX_TAG_BYTES && matches!(self.rest, [] | [b' ', ..]);
         if !is_valid {
-            return Err(expected("a tag"));
+            return Err(expected_error("a tag"));
         }
         Ok(tag)
     }
 
     /// Reads an atom: an unquoted word without special characters.
     pub fn atom(&mut self) -> Result<&'a str> {
-        self.take_while_part("an atom", is_atom)
+        self.take_matching_bytes("an atom", is_atom)
     }
 
     /// Reads the name of a command, an option or an item, and converts it to upper case. The name ends before `[`.
     pub fn word(&mut self) -> Result<String> {
         Ok(self
-            .take_while_part("a keyword", |byte| is_atom(byte) && byte != b'[')?
+            .take_matching_bytes("a keyword", |byte| is_atom(byte) && byte != b'[')?
             .to_ascii_uppercase())
     }
 
     /// Reads a number of at most 63 bits. The number may be in quotes, because some clients send it so.
     pub fn number<N: TryFrom<i64>>(&mut self) -> Result<N> {
         let is_quoted = self.accept("\"");
-        let digits = self.take_while_part("a number", |byte| byte.is_ascii_digit())?;
+        let digits = self.take_matching_bytes("a number", |byte| byte.is_ascii_digit())?;
         if is_quoted {
             self.require("\"")?;
         }
@@ -236,12 +238,12 @@ impl<'a> Parser<'a> {
         }
 
         let is_part = |byte: u8| is_atom(byte) || b"]%*\\".contains(&byte) || !byte.is_ascii();
-        Ok(self.take_while_part("a string", is_part)?.as_bytes().into())
+        Ok(self.take_matching_bytes("a string", is_part)?.as_bytes().into())
     }
 
     /// Reads an atom or a string, which must be valid UTF-8.
     pub fn text(&mut self) -> Result<String> {
-        String::from_utf8(self.astring()?.into_owned()).map_err(|_| expected("UTF-8"))
+        String::from_utf8(self.astring()?.into_owned()).map_err(|_| expected_error("UTF-8"))
     }
 
     /// Reads a pattern of LIST. Invalid UTF-8 is no error: such a pattern just matches nothing.

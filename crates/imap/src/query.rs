@@ -33,9 +33,9 @@ use crate::{
 const MAX_WORK_PER_TURN: usize = 1 << 20;
 /// A progress reply is sent after this many steps of a search, each of [`MAX_WORK_PER_TURN`]. The reply keeps the client from
 /// timing out, and ends the search if the client has disconnected.
-const PROGRESS_TURNS: u32 = 256;
+const STEPS_BETWEEN_PROGRESS_REPLIES: u32 = 256;
 /// The cost of reading one record from the store, in the units of [`MAX_WORK_PER_TURN`].
-const READ_WORK: usize = 1000;
+const WORK_PER_RECORD_READ: usize = 1000;
 
 /// A SEARCH, SORT or THREAD in progress. The session is copied after each input, so that it can recover from a crash. Those copies
 /// share this state instead of cloning it, because it grows with the mailbox.
@@ -62,11 +62,11 @@ pub(crate) enum Results {
     /// For SORT: the sort keys, each with whether it is reversed; and for each matching message, its [sort
     /// value](order::sort_value) and number.
     Sorted(Vec<(SortKey, bool)>, Vec<(Vec<u8>, u32)>),
-    Threads(Algorithm, Vec<ThreadedMessage>),
+    Threads(ThreadAlgorithm, Vec<ThreadedMessage>),
 }
 
 #[derive(Debug)]
-pub(crate) enum Algorithm {
+pub(crate) enum ThreadAlgorithm {
     OrderedSubject,
     References,
 }
@@ -93,7 +93,7 @@ impl Query {
     }
 
     /// Examines the next messages, until [`MAX_WORK_PER_TURN`] is used up. Returns the reply once all messages are examined.
-    pub(crate) fn step(
+    pub(crate) fn examine_next_messages(
         &mut self,
         tag: &str,
         selected: &mut SelectedMailbox,
@@ -106,7 +106,7 @@ impl Query {
         for row in view.range(first.max(self.done.saturating_add(1))..=last) {
             if work >= MAX_WORK_PER_TURN {
                 self.turns += 1;
-                if self.turns.is_multiple_of(PROGRESS_TURNS) {
+                if self.turns.is_multiple_of(STEPS_BETWEEN_PROGRESS_REPLIES) {
                     untagged!(*out, "OK still searching");
                 }
                 return Ok(None);
@@ -114,9 +114,11 @@ impl Query {
 
             let mut content = None;
             if self.matcher.should_read_ahead() {
-                content = self
-                    .read_ahead
-                    .next(selected.mailbox, view.range(row.uid..=last), backend);
+                content = self.read_ahead.content_of_first_row(
+                    selected.mailbox,
+                    view.range(row.uid..=last),
+                    backend,
+                );
             }
 
             match self.examine(row, content.as_ref(), selected, backend) {
@@ -147,14 +149,16 @@ impl Query {
         let mut header = || {
             let mut message = OpenMessage::new(selected.mailbox, row, None);
             let fields = message.fields(backend, &[], &order::FIELDS);
-            self.matcher.work += READ_WORK + message.octets_read as usize;
+            self.matcher.work += WORK_PER_RECORD_READ + message.octets_read as usize;
             fields
         };
 
         match &mut self.results {
             Results::Numbers => {}
             Results::Sorted(keys, values) => values.push((order::sort_value(keys, row, header)?, number)),
-            Results::Threads(_, members) => members.push(order::thread_member(number, row, &header()?)),
+            Results::Threads(_, members) => {
+                members.push(order::extract_threading_data(number, row, &header()?))
+            }
         }
         self.found.push(row.uid..=row.uid);
         Ok(())
@@ -163,21 +167,21 @@ impl Query {
     fn reply(&mut self, tag: &str, selected: &mut SelectedMailbox) -> Vec<u8> {
         let mut out = Vec::new();
         let (name, numbers): (_, Vec<u32>) = match &mut self.results {
-            Results::Numbers => ("SEARCH", self.numbers(selected).iter().collect()),
+            Results::Numbers => ("SEARCH", self.matching_numbers(selected).iter().collect()),
             Results::Sorted(_, values) => {
                 values.sort_unstable();
                 ("SORT", values.iter().map(|(_, number)| *number).collect())
             }
             Results::Threads(algorithm, members) => {
                 let forest = match algorithm {
-                    Algorithm::OrderedSubject => Forest::by_subject(members),
-                    Algorithm::References => Forest::by_references(members),
+                    ThreadAlgorithm::OrderedSubject => Forest::by_subject(members),
+                    ThreadAlgorithm::References => Forest::by_references(members),
                 };
                 untagged!(
                     out,
                     "THREAD{}{}",
                     if members.is_empty() { "" } else { " " },
-                    forest.text()
+                    forest.format_threads()
                 );
                 return out;
             }
@@ -190,7 +194,7 @@ impl Query {
         for number in &numbers {
             put!(out, " ", number);
         }
-        if let Some(modseq) = self.modseq(&self.found) {
+        if let Some(modseq) = self.highest_modseq_if_wanted(&self.found) {
             put!(out, " (MODSEQ ", modseq, ")");
         }
         put!(out, "\r\n");
@@ -205,12 +209,12 @@ impl Query {
         tag: &str,
         selected: &mut SelectedMailbox,
     ) -> Vec<u8> {
-        let returned = match options.selection(numbers) {
+        let returned = match options.returned_subset(numbers) {
             None => self.found.clone(),
             Some(uids) if self.by_uid => uids,
             Some(positions) => selected.uids.at_positions(&positions),
         };
-        let modseq = self.modseq(&returned);
+        let modseq = self.highest_modseq_if_wanted(&returned);
         if options.save {
             selected.saved = Arc::new(returned);
         }
@@ -231,7 +235,7 @@ impl Query {
         out
     }
 
-    fn numbers(&self, selected: &SelectedMailbox) -> NumberSet {
+    fn matching_numbers(&self, selected: &SelectedMailbox) -> NumberSet {
         if self.by_uid {
             self.found.clone()
         } else {
@@ -240,7 +244,7 @@ impl Query {
     }
 
     /// The highest MODSEQ among these messages, if the search has used the key MODSEQ. RFC 7162 §3.1.5
-    fn modseq(&self, uids: &NumberSet) -> Option<u64> {
+    fn highest_modseq_if_wanted(&self, uids: &NumberSet) -> Option<u64> {
         if !self.matcher.criteria.has_modseq {
             return None;
         }

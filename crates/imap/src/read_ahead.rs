@@ -21,7 +21,7 @@ pub(crate) struct ReadAhead {
 impl ReadAhead {
     /// Returns the content of the first message in `rows`, if the backend has opened it in advance. If that message lies beyond the
     /// last batch that was read ahead, this first reads the next batch.
-    pub(crate) fn next<'v>(
+    pub(crate) fn content_of_first_row<'v>(
         &mut self,
         mailbox: MailboxRef,
         mut rows: impl Iterator<Item = &'v MessageRow>,

@@ -107,7 +107,7 @@ impl CommandReader {
     }
 
     /// Accepts an announced literal: its content and the line after it are appended to `text`, the command so far.
-    pub(crate) fn collect(&mut self, mut text: Vec<u8>, literal: Literal) {
+    pub(crate) fn collect_literal(&mut self, mut text: Vec<u8>, literal: Literal) {
         text.extend_from_slice(b"\r\n");
         self.text = text;
         self.literal = literal.size;
@@ -116,7 +116,7 @@ impl CommandReader {
 
     /// Accepts an announced literal for streaming: its content is returned piece by piece, and the following line as a frame of
     /// its own.
-    pub(crate) fn stream(&mut self, size: u64) {
+    pub(crate) fn stream_literal(&mut self, size: u64) {
         self.literal = size;
         self.destination = LiteralUse::Stream;
     }

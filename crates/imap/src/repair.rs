@@ -66,14 +66,14 @@ pub(crate) enum MessageRepair {
     /// Binary parts become base64, so that POP3 and clients without BINARY can read them.
     Encoding {
         converter: Box<EncodingConverter>,
-        fallback: Option<Fallback>,
+        fallback: Option<UnconvertedFallback>,
     },
 }
 
 /// What is needed to store an appended message without the conversion of its binary parts to base64. This is kept until the converter
 /// first changes something, so that a message whose MIME structure cannot be parsed is still stored.
 #[derive(Debug)]
-pub(crate) struct Fallback {
+pub(crate) struct UnconvertedFallback {
     /// The line-end filter that takes over if the conversion to base64 fails. It is fed the converter's output, so that it can take
     /// over at any point.
     lines: LineRepair,
@@ -89,7 +89,7 @@ impl MessageRepair {
     pub(crate) fn for_binary() -> Self {
         Self::Encoding {
             converter: Box::new(EncodingConverter::new(ConversionTarget::Lines)),
-            fallback: Some(Fallback {
+            fallback: Some(UnconvertedFallback {
                 lines: LineRepair {
                     expects_binary: true,
                     ..LineRepair::default()
@@ -114,13 +114,13 @@ impl MessageRepair {
             fallback.held.extend_from_slice(chunk);
         }
         if let Err(fault) = converter.feed(chunk, &mut out) {
-            let Fallback { lines, held } = fallback.take().ok_or(fault)?;
+            let UnconvertedFallback { lines, held } = fallback.take().ok_or(fault)?;
             *self = Self::Lines(lines);
             return self.feed(&held);
         }
 
         match fallback {
-            Some(Fallback { lines, held }) if held.starts_with(&out) => {
+            Some(UnconvertedFallback { lines, held }) if held.starts_with(&out) => {
                 held.drain(..out.len());
                 lines.feed(&out, &mut Vec::new());
             }
@@ -140,7 +140,7 @@ impl MessageRepair {
             ) {
                 // The base64 converter found no binary part, or has failed. Use the original bytes, which lack the final line end that
                 // the converter adds.
-                (Ok(0) | Err(_), Some(Fallback { lines, held })) => {
+                (Ok(0) | Err(_), Some(UnconvertedFallback { lines, held })) => {
                     *self = Self::Lines(lines);
                     out = self.feed(&held)?;
                 }

@@ -20,7 +20,7 @@ const MAX_RANGES_PER_VANISHED_REPLY: usize = 350;
 
 /// Writes queued untagged replies until the output reaches its size limit, and after the last of them the tagged reply. Returns
 /// whether all are written.
-pub(crate) fn write(cx: &mut CommandContext<'_>) -> bool {
+pub(crate) fn write_queued_replies(cx: &mut CommandContext<'_>) -> bool {
     while let Some(mut reply) = cx.session.replies.pop_front() {
         let is_written = match &mut reply {
             QueuedReply::Changes { may_expunge } => {
@@ -33,9 +33,9 @@ pub(crate) fn write(cx: &mut CommandContext<'_>) -> bool {
             }
             QueuedReply::Fetch(replies) => write_fetch(cx, replies),
             QueuedReply::Unsolicited(replies) => replies.write(cx.backend, &mut cx.out),
-            QueuedReply::Query(query) => continue_query(cx, query).or_else(|error| fail(cx, error)),
+            QueuedReply::Query(query) => continue_query(cx, query).or_else(|error| fail_command(cx, error)),
             QueuedReply::List { replies, done } => {
-                list::write(cx, replies, done).or_else(|error| fail(cx, error))
+                list::write_next_replies(cx, replies, done).or_else(|error| fail_command(cx, error))
             }
             QueuedReply::Encoded(rest) => {
                 put!(cx.out, rest.split_to(rest.len().min(MAX_OUTPUT_BYTES_PER_TURN)));
@@ -81,7 +81,7 @@ fn continue_query(cx: &mut CommandContext<'_>, query: &Mutex<Query>) -> Result<b
     let mut query = query.lock();
     let tag = cx.session.tag.clone();
     let selected = cx.session.require_selected()?;
-    let Some(reply) = query.step(&tag, selected, cx.backend, &mut cx.out)? else {
+    let Some(reply) = query.examine_next_messages(&tag, selected, cx.backend, &mut cx.out)? else {
         return Ok(false);
     };
     cx.session.replies.push_front(QueuedReply::Encoded(reply.into()));
@@ -89,7 +89,7 @@ fn continue_query(cx: &mut CommandContext<'_>, query: &Mutex<Query>) -> Result<b
 }
 
 /// Ends the current command with an error, between two of its replies.
-fn fail(cx: &mut CommandContext<'_>, error: ImapError) -> Result<bool> {
+fn fail_command(cx: &mut CommandContext<'_>, error: ImapError) -> Result<bool> {
     cx.session.completion = Some(Err(error));
     Ok(true)
 }
@@ -153,10 +153,10 @@ fn report_changes(cx: &mut CommandContext<'_>, may_expunge: bool) -> Result<()> 
     let changed = changed.filter(|row| row.modseq > known_modseq || !known.contains(row.uid));
     let changed: NumberSet = changed.map(|row| row.uid).collect();
 
-    cx.report_new(&view)?;
+    cx.report_new_messages(&view)?;
     let wanted = cx.session.selected_events();
     if !changed.is_empty() && wanted.is_none_or(|wanted| wanted.flags) {
-        let replies = cx.fetch_replies(&view, changed, cx.flag_items(true))?;
+        let replies = cx.fetch_replies(&view, changed, cx.flag_report_items(true))?;
         cx.session.replies.push_back(QueuedReply::Unsolicited(replies));
     }
 

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The longest command before the login, in bytes. It has room for the longest ID command. RFC 2971 §3.3
-const MAX_LINE_BEFORE_LOGIN: usize = 32 << 10;
+const MAX_COMMAND_BYTES_BEFORE_LOGIN: usize = 32 << 10;
 
 /// What a listener offers and allows.
 #[derive(Clone, Debug)]
@@ -73,7 +73,7 @@ pub struct ImapServer {
     pub(crate) enabled: EnabledExtensions,
     pub(crate) notifications: Option<Arc<Notifications>>,
     pub(crate) reader: CommandReader,
-    pub(crate) expecting: Expecting,
+    pub(crate) expecting: ExpectedLine,
     /// The tag of the current command.
     pub(crate) tag: String,
     /// Untagged replies that are still to be written.
@@ -102,19 +102,19 @@ pub(crate) struct EnabledExtensions {
 
 /// The kind of line that the server expects next from the client.
 #[derive(Clone, Debug, Default)]
-pub(crate) enum Expecting {
+pub(crate) enum ExpectedLine {
     #[default]
     Command,
     SaslResponse,
     /// The `DONE` that ends IDLE.
     Done,
     /// The rest of an APPEND or REPLACE command, after one of its literals.
-    RestOfAppend(Box<Appending>),
+    RestOfAppend(Box<AppendInProgress>),
 }
 
 /// An APPEND or REPLACE whose messages are being received.
 #[derive(Clone, Debug)]
-pub(crate) struct Appending {
+pub(crate) struct AppendInProgress {
     pub(crate) to: MailboxRef,
     pub(crate) rights: Rights,
     pub(crate) replaced: Option<(MailboxRef, u32)>,
@@ -175,7 +175,7 @@ impl ImapServer {
             enabled: EnabledExtensions::default(),
             notifications: None,
             reader: CommandReader::default(),
-            expecting: Expecting::Command,
+            expecting: ExpectedLine::Command,
             tag: String::new(),
             replies: VecDeque::new(),
             completion: None,
@@ -209,12 +209,12 @@ impl ImapServer {
 
     /// Whether the next line is a SASL response.
     pub const fn is_authenticating(&self) -> bool {
-        matches!(self.expecting, Expecting::SaslResponse)
+        matches!(self.expecting, ExpectedLine::SaslResponse)
     }
 
     /// Whether a message is being received.
     pub const fn is_appending(&self) -> bool {
-        matches!(self.expecting, Expecting::RestOfAppend(_))
+        matches!(self.expecting, ExpectedLine::RestOfAppend(_))
     }
 
     /// Whether the next input belongs to a literal.
@@ -229,7 +229,7 @@ impl ImapServer {
 
     /// Whether the client waits in IDLE.
     pub const fn is_idle(&self) -> bool {
-        matches!(self.expecting, Expecting::Done)
+        matches!(self.expecting, ExpectedLine::Done)
     }
 
     /// What NOTIFY has asked for in the selected mailbox.
@@ -241,7 +241,7 @@ impl ImapServer {
     /// use much memory.
     pub(crate) fn max_line(&self) -> usize {
         self.user
-            .map_or(MAX_LINE_BEFORE_LOGIN, |_| self.settings.max_line)
+            .map_or(MAX_COMMAND_BYTES_BEFORE_LOGIN, |_| self.settings.max_line)
     }
 
     /// Fails if the client has logged in. It guards the commands of the "not authenticated" state.

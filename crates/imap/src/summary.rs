@@ -53,7 +53,7 @@ impl<'a> Summary<'a> {
     pub fn read(bytes: &'a [u8]) -> Option<Self> {
         let mut rest = bytes.strip_prefix(&[VERSION])?;
         let mut item = || {
-            let length = usize::try_from(take_number(&mut rest)?).ok()?;
+            let length = usize::try_from(take_varint(&mut rest)?).ok()?;
             let (item, behind) = rest.split_at_checked(length)?;
             rest = behind;
             Some(item)
@@ -101,7 +101,7 @@ impl<'a> Summary<'a> {
 
     /// The value of BODYSTRUCTURE, as slices to be concatenated.
     pub fn body_structure(&self) -> impl Iterator<Item = &'a [u8]> {
-        self.body.split(|byte| *byte == body::EXTENSION)
+        self.body.split(|byte| *byte == body::EXTENSION_DATA_MARKER)
     }
 
     /// The value of BODY, which is BODYSTRUCTURE without extension data, as slices to be concatenated.
@@ -112,7 +112,7 @@ impl<'a> Summary<'a> {
     /// Appends the selected header fields and an empty line. Returns false, and appends nothing, if the summary may lack a
     /// selected field. The caller must then apply [`FieldSelection::select`] to the header in the message.
     pub fn header_fields(&self, selection: &FieldSelection, out: &mut Vec<u8>) -> bool {
-        let is_complete = !selection.may_select_from(self.others);
+        let is_complete = !selection.may_select_unstored_field(self.others);
         if is_complete {
             selection.select(self.listed, out);
         }
@@ -207,13 +207,13 @@ impl MessageOutline {
             .get(..MAX_HEADER.min(header_octets as usize))
             .unwrap_or(&header);
         let is_whole = header.len() as u64 == header_octets;
-        let (listed, others) = fields::divide(header, is_whole);
+        let (listed, others) = fields::split_into_stored_fields_and_hashes(header, is_whole);
 
         let mut summary = Vec::with_capacity(INITIAL_CAPACITY);
         summary.push(VERSION);
         let mut item = Vec::with_capacity(INITIAL_CAPACITY);
         let mut add = |item: &[u8]| {
-            put_number(item.len() as u64, &mut summary);
+            put_varint(item.len() as u64, &mut summary);
             summary.extend_from_slice(item);
         };
 
@@ -231,13 +231,13 @@ impl MessageOutline {
         ScannedMessage {
             summary,
             is_truncated: structure.is_truncated || !is_whole,
-            thread: thread::from_header(header),
+            thread: thread::thread_id_from_header(header),
         }
     }
 }
 
 /// Appends a number as a varint (LEB128): seven bits in each byte, the lowest bits first.
-fn put_number(mut value: u64, out: &mut Vec<u8>) {
+fn put_varint(mut value: u64, out: &mut Vec<u8>) {
     while value >= 0x80 {
         out.push(value as u8 | 0x80);
         value >>= 7;
@@ -246,7 +246,7 @@ fn put_number(mut value: u64, out: &mut Vec<u8>) {
 }
 
 /// Takes a varint (LEB128) from the beginning of `rest`.
-fn take_number(rest: &mut &[u8]) -> Option<u64> {
+fn take_varint(rest: &mut &[u8]) -> Option<u64> {
     let mut value = 0;
     for shift in (0..u64::BITS).step_by(7) {
         let (byte, behind) = rest.split_first()?;

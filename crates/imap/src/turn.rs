@@ -13,7 +13,7 @@ use crate::{
     parser::Parser,
     reader::{Frame, Literal},
     replies,
-    session::{AfterTurn, Expecting, ImapServer, QueuedReply},
+    session::{AfterTurn, ExpectedLine, ImapServer, QueuedReply},
     string::{put, untagged},
 };
 
@@ -70,13 +70,13 @@ impl ImapServer {
                 untagged!(
                     cx.out,
                     "OK [{}] {} ready",
-                    capability::list(cx.session),
+                    capability::format_capabilities(cx.session),
                     cx.session.settings.hostname
                 );
             }
             ImapInput::Secured(security) => cx.session.security = security,
             _ if cx.session.user.is_none() && now >= cx.session.expires => cx.bye("the log-in took too long"),
-            ImapInput::Received(octets) => consumed = receive(&mut cx, octets).await,
+            ImapInput::Received(octets) => consumed = read_and_run_command(&mut cx, octets).await,
             ImapInput::Continue => {}
             ImapInput::Changed => report_watched_changes(&mut cx),
             ImapInput::Timeout if now < cx.session.expires => untagged!(cx.out, "OK still here"),
@@ -88,8 +88,8 @@ impl ImapServer {
         }
 
         // Subscribe to changes before the queued replies read the mailbox, so that no change in between is missed.
-        cx.session.watch(cx.backend);
-        let is_complete = replies::write(&mut cx);
+        cx.session.watch_for_changes(cx.backend);
+        let is_complete = replies::write_queued_replies(&mut cx);
         let octets = cx.out;
 
         self.has_crashed = false;
@@ -115,7 +115,7 @@ impl ImapServer {
     }
 
     /// Watches the mailbox and the accounts whose changes are reported without a command.
-    fn watch(&self, backend: &mut dyn Backend) {
+    fn watch_for_changes(&self, backend: &mut dyn Backend) {
         let selected = self
             .mailbox()
             .filter(|_| self.is_idle() || self.notifications.is_some());
@@ -128,13 +128,13 @@ impl ImapServer {
 }
 
 /// Reads until a command has ended or waits for the client. Returns how many bytes were consumed.
-async fn receive(cx: &mut CommandContext<'_>, input: &[u8]) -> usize {
+async fn read_and_run_command(cx: &mut CommandContext<'_>, input: &[u8]) -> usize {
     let mut rest = input;
     let limit = cx.session.max_line();
     while let Some(frame) = cx.session.reader.read(&mut rest, limit) {
         let completion = match frame {
             Frame::Data(octets) => {
-                append::receive(cx, octets).await;
+                append::receive_literal_bytes(cx, octets).await;
                 continue;
             }
             Frame::Line(text, Some(literal)) if !announces_message(cx.session, &text) => {
@@ -142,18 +142,18 @@ async fn receive(cx: &mut CommandContext<'_>, input: &[u8]) -> usize {
                     if literal.is_synchronizing {
                         put!(cx.out, "+ ready\r\n");
                     }
-                    cx.session.reader.collect(text, literal);
+                    cx.session.reader.collect_literal(text, literal);
                     continue;
                 }
-                refuse(cx.session, &text, "[TOOBIG] the literal is too large")
+                refuse_command(cx.session, &text, "[TOOBIG] the literal is too large")
             }
             Frame::Line(text, _) => handle_line(cx, &text).await,
-            Frame::TooLong(text) => refuse(cx.session, &text, "[TOOBIG] the line is too long"),
+            Frame::TooLong(text) => refuse_command(cx.session, &text, "[TOOBIG] the line is too long"),
         };
         match cx.session.expecting {
-            Expecting::RestOfAppend(_) => continue,
-            Expecting::Command => complete_command(cx, completion),
-            Expecting::SaslResponse | Expecting::Done => {}
+            ExpectedLine::RestOfAppend(_) => continue,
+            ExpectedLine::Command => complete_command(cx, completion),
+            ExpectedLine::SaslResponse | ExpectedLine::Done => {}
         }
         break;
     }
@@ -168,15 +168,15 @@ fn announces_message(session: &ImapServer, text: &[u8]) -> bool {
     } else {
         append::arguments_after_mailbox(text)
     };
-    rest.is_some_and(|rest| !append::ends_before_url(rest))
+    rest.is_some_and(|rest| !append::is_announced_literal_a_url(rest))
 }
 
 fn fits_line_limit(session: &ImapServer, text: &[u8], literal: Literal) -> bool {
     literal.size.saturating_add(text.len() as u64) <= session.max_line() as u64
 }
 
-fn refuse(session: &mut ImapServer, text: &[u8], reason: &'static str) -> Completion {
-    if let Expecting::Command = mem::take(&mut session.expecting) {
+fn refuse_command(session: &mut ImapServer, text: &[u8], reason: &'static str) -> Completion {
+    if let ExpectedLine::Command = mem::take(&mut session.expecting) {
         session.tag = Parser::new(text).tag().unwrap_or("*").to_owned();
     }
     Err(bad(reason))
@@ -186,15 +186,17 @@ async fn handle_line(cx: &mut CommandContext<'_>, text: &[u8]) -> Completion {
     let mut parser = Parser::new(text);
     cx.may_expunge = true;
     match mem::take(&mut cx.session.expecting) {
-        Expecting::Command => {
+        ExpectedLine::Command => {
             let tag = parser.tag();
             tag.as_deref().unwrap_or("*").clone_into(&mut cx.session.tag);
             tag?;
-            commands::run(cx, &mut parser).await
+            commands::run_command(cx, &mut parser).await
         }
-        Expecting::SaslResponse => authenticate::respond(cx, text).await,
-        Expecting::Done => idle::done(&mut parser),
-        Expecting::RestOfAppend(appending) => append::after_literal(cx, &mut parser, appending).await,
+        ExpectedLine::SaslResponse => authenticate::handle_sasl_response(cx, text).await,
+        ExpectedLine::Done => idle::handle_done(&mut parser),
+        ExpectedLine::RestOfAppend(appending) => {
+            append::continue_after_literal(cx, &mut parser, appending).await
+        }
     }
 }
 
@@ -230,8 +232,8 @@ fn complete_command(cx: &mut CommandContext<'_>, completion: Completion) {
 /// Reports changes between commands: during IDLE, or after NOTIFY.
 fn report_watched_changes(cx: &mut CommandContext<'_>) {
     // Subscribe to changes before reading the mailboxes, because a session that was just restarted has no subscriptions yet.
-    cx.session.watch(cx.backend);
-    notify::report(cx);
+    cx.session.watch_for_changes(cx.backend);
+    notify::report_other_mailboxes(cx);
 
     let session = &mut *cx.session;
     let wanted = session

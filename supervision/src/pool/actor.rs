@@ -12,7 +12,7 @@ use crate::context::{Context, Timer};
 use crate::end::EndReason;
 use crate::error::ActorError;
 use crate::inspection::Inspection;
-use crate::restart::{Restart, log_restart};
+use crate::restart::{Restart, log_restart_and_get_delay};
 use crate::run::{Event, Run};
 use crate::slot::{DynamicChildren as _, Phase, Slot};
 use crate::supervisor::DRAIN_GRACE;
@@ -154,13 +154,13 @@ impl PoolState {
             table.retire_child(slot, on_demand);
             drop(table);
             if on_demand && is_needed {
-                Arc::clone(&self.pool).start_idle(slot);
+                Arc::clone(&self.pool).start_idle_child(slot);
             }
             return;
         }
 
         let restarts = child.restarts.get_or_insert_default();
-        match restarts.count(self.pool.intensity, Instant::now()) {
+        match restarts.count_if_within_limit(self.pool.intensity, Instant::now()) {
             None => {
                 tracing::error!(path = slot.path(), "parked after too many crashes");
                 slot.set_phase(Phase::Parked);
@@ -170,7 +170,7 @@ impl PoolState {
             }
             Some(_) if self.pool.restart == Restart::Temporary => table.retire_child(slot, true),
             Some(count) => {
-                let wait = log_restart(count, slot);
+                let wait = log_restart_and_get_delay(count, slot);
                 if wait.is_zero() {
                     drop(table);
                     return self.restart(slot);
@@ -262,7 +262,7 @@ impl PoolState {
 
 impl Drop for PoolState {
     fn drop(&mut self) {
-        self.run.close();
+        self.run.forbid_child_starts();
         let mut table = self.pool.table();
         // If the supervisor has crashed, it will be restarted, and the addresses of on-demand children must stay valid.
         let will_restart = matches!(table.status, PoolStatus::Open(_));

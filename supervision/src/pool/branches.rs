@@ -27,7 +27,7 @@ impl Branches {
     pub fn new(name: &str, intensity: Intensity) -> Self {
         let pool = Pool::new(usize::MAX, Restart::Transient, intensity, true);
         Self {
-            slot: pool.slot(name),
+            slot: pool.make_supervisor_slot(name),
             pool,
         }
     }

@@ -10,7 +10,7 @@ use futures_util::FutureExt as _;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
-use super::{CountedChild, Pool, PoolChild, PoolStatus, StartError};
+use super::{CapacityPermit, Pool, PoolChild, PoolStatus, StartError};
 use crate::actor::Actor;
 use crate::address::Address;
 use crate::restart::{Intensity, Restart};
@@ -33,7 +33,7 @@ pub struct Dynamic<A: Actor> {
 impl<A: Actor> Dynamic<A> {
     /// Makes a supervisor whose children are started explicitly, by [`Dynamic::start`] or [`Reservation::start_with`].
     pub fn new(name: &str, limit: usize, restart: Restart, intensity: Intensity) -> Self {
-        Self::with(name, limit, restart, intensity, None)
+        Self::build(name, limit, restart, intensity, None)
     }
 
     /// Makes a supervisor that starts a child at the first call to the child's [address](Dynamic::address). The next call
@@ -44,7 +44,7 @@ impl<A: Actor> Dynamic<A> {
         intensity: Intensity,
         make_args: impl Fn(&Settings, &str) -> A::Args + Send + Sync + 'static,
     ) -> Self {
-        Self::with(
+        Self::build(
             name,
             limit,
             Restart::Temporary,
@@ -53,7 +53,7 @@ impl<A: Actor> Dynamic<A> {
         )
     }
 
-    fn with(
+    fn build(
         name: &str,
         limit: usize,
         restart: Restart,
@@ -62,7 +62,7 @@ impl<A: Actor> Dynamic<A> {
     ) -> Self {
         let pool = Pool::new(limit, restart, intensity, on_demand.is_some());
         Self {
-            slot: pool.slot(name),
+            slot: pool.make_supervisor_slot(name),
             pool,
             on_demand,
             actor: PhantomData,
@@ -93,7 +93,7 @@ impl<A: Actor> Dynamic<A> {
     /// # Errors
     /// Fails with [`StartError::LimitReached`], [`StartError::Draining`] or [`StartError::Down`].
     pub fn reserve(&self) -> Result<Reservation<A>, StartError> {
-        self.pool.table().status.run_if_open()?;
+        self.pool.table().status.current_run_if_accepting_children()?;
         Ok(Reservation {
             dynamic: self.clone(),
             counted: self.pool.reserve_capacity()?,
@@ -155,7 +155,7 @@ impl<A: Actor> Dynamic<A> {
 #[must_use = "dropping the reservation releases it"]
 pub struct Reservation<A: Actor> {
     dynamic: Dynamic<A>,
-    counted: CountedChild,
+    counted: CapacityPermit,
 }
 
 impl<A: Actor> Reservation<A> {
@@ -192,11 +192,11 @@ impl<A: Actor> Reservation<A> {
         self,
         slot: &Arc<Slot>,
         spawn: SpawnFn,
-        companion: Option<Companion>,
+        companion: Option<CompanionFuture>,
     ) -> Result<(), StartError> {
         let run = {
             let mut table = self.dynamic.pool.table();
-            let run = Arc::clone(table.status.run_if_open()?);
+            let run = Arc::clone(table.status.current_run_if_accepting_children()?);
             if let Some(child) = table.children.get(&slot.name) {
                 return Err(match child.slot.phase() {
                     Phase::Parked => StartError::Parked,
@@ -218,11 +218,11 @@ impl<A: Actor> Reservation<A> {
     }
 }
 
-type Companion = Pin<Box<dyn Future<Output = ()> + Send>>;
+type CompanionFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Starts a child's companion task, which outlives the child's restarts (for example to own a socket). The task holds a reference to
 /// the supervisor's `Run` (its current execution), which delays a restart of the supervisor until the task has ended.
-fn spawn_companion(companion: Companion, slot: &Arc<Slot>, run: &Arc<Run>) -> AbortHandle {
+fn spawn_companion(companion: CompanionFuture, slot: &Arc<Slot>, run: &Arc<Run>) -> AbortHandle {
     let guard = CompanionGuard(Arc::clone(run), Arc::clone(slot));
     // The guard tells the supervisor that the child's companion task has ended, so it must be dropped after the task's future. A tuple
     // ensures that order, even if the task is aborted.
@@ -234,7 +234,7 @@ fn spawn_companion(companion: Companion, slot: &Arc<Slot>, run: &Arc<Run>) -> Ab
     let _entered = run.tree.runtime.enter();
     let task = tokio::spawn(async move {
         let mut pair = pair;
-        owner.run("companion", pin!(pair.0.as_mut().map(Ok))).await;
+        owner.run_task("companion", pin!(pair.0.as_mut().map(Ok))).await;
     });
     task.abort_handle()
 }

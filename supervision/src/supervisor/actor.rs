@@ -8,13 +8,13 @@ use tokio::time::Instant;
 
 use super::{Child, DRAIN_GRACE, StaticSupervisor};
 use crate::actor::{Actor, Drained};
-use crate::address::OVERFLOW_TIMEOUT;
+use crate::address::TIMEOUT_IN_PLACE_OF_OVERFLOW;
 use crate::context::{Context, Timer};
 use crate::crash::CrashReport;
 use crate::end::EndReason;
 use crate::error::ActorError;
 use crate::inspection::Inspection;
-use crate::restart::{Intensity, RecentRestarts, Restart, log_restart};
+use crate::restart::{Intensity, RecentRestarts, Restart, log_restart_and_get_delay};
 use crate::run::{Event, Run};
 use crate::settings::Settings;
 use crate::slot::Phase;
@@ -78,7 +78,7 @@ impl Actor for StaticSupervisorActor {
             shutdown: None,
         };
         state.configure_children(ctx)?;
-        state.start_due(ctx);
+        state.start_ready_children(ctx);
         Ok(state)
     }
 
@@ -116,11 +116,13 @@ impl Actor for StaticSupervisorActor {
                 supervised.stage = ChildStage::Restarting;
                 slot.kill(EndReason::Stopped);
             }
-            (Event::Restart(_), _) if supervised.deadline.is_none() => state.restart_group(index),
+            (Event::Restart(_), _) if supervised.deadline.is_none() => {
+                state.restart_child_and_siblings(index)
+            }
             _ => {}
         }
 
-        state.start_due(ctx);
+        state.start_ready_children(ctx);
         state.continue_shutdown(ctx);
         Ok(())
     }
@@ -131,7 +133,7 @@ impl Actor for StaticSupervisorActor {
         state: &mut StaticSupervisorState,
     ) -> Result<(), ActorError> {
         state.configure_children(ctx)?;
-        state.start_due(ctx);
+        state.start_ready_children(ctx);
         Ok(())
     }
 
@@ -157,7 +159,7 @@ impl Actor for StaticSupervisorActor {
 
 impl Drop for StaticSupervisorState {
     fn drop(&mut self) {
-        self.run.close();
+        self.run.forbid_child_starts();
         for supervised in self.children.iter().rev() {
             supervised.child.slot.kill(EndReason::Stopped);
         }
@@ -209,8 +211,8 @@ impl StaticSupervisorState {
         let slot = Arc::clone(&supervised.child.slot);
 
         // The restart limit applies to all children together, while the backoff depends only on the restarts of this child.
-        let own_count = supervised.restarts.count(intensity, now);
-        let total_count = self.restarts.count(intensity, now);
+        let own_count = supervised.restarts.count_if_within_limit(intensity, now);
+        let total_count = self.restarts.count_if_within_limit(intensity, now);
         let (Some(_), Some(count)) = (total_count, own_count) else {
             let Intensity { restarts, period } = intensity;
             let path = slot.path();
@@ -220,9 +222,9 @@ impl StaticSupervisorState {
             )));
         };
 
-        let wait = log_restart(count, &slot);
+        let wait = log_restart_and_get_delay(count, &slot);
         supervised.stage = ChildStage::Done;
-        self.restart_group(index);
+        self.restart_child_and_siblings(index);
         if !wait.is_zero()
             && let Some(supervised) = self.children.get_mut(index)
         {
@@ -233,8 +235,11 @@ impl StaticSupervisorState {
     }
 
     /// Restarts the child at `index`, and its siblings as the strategy requires. Children that are running are stopped first.
-    fn restart_group(&mut self, index: usize) {
-        let affected = self.group.strategy.restarted_together(index, self.children.len());
+    fn restart_child_and_siblings(&mut self, index: usize) {
+        let affected = self
+            .group
+            .strategy
+            .positions_restarted_together(index, self.children.len());
         for at in affected.rev() {
             let Some(supervised) = self.children.get_mut(at) else {
                 continue;
@@ -269,7 +274,7 @@ impl StaticSupervisorState {
         let now = Instant::now();
         let deadline = now
             .checked_add((configured.deadline)(&settings))
-            .unwrap_or(now + OVERFLOW_TIMEOUT);
+            .unwrap_or(now + TIMEOUT_IN_PLACE_OF_OVERFLOW);
 
         // Shut down the children that are no longer wanted. Each stays in the list until it has ended.
         self.children.retain_mut(|supervised| {
@@ -320,7 +325,7 @@ impl StaticSupervisorState {
     }
 
     /// Starts the children that may be started now.
-    fn start_due(&mut self, ctx: &Context<Event>) {
+    fn start_ready_children(&mut self, ctx: &Context<Event>) {
         let mut stages: Vec<ChildStage> = self.children.iter().map(|supervised| supervised.stage).collect();
         for (index, supervised) in self.children.iter_mut().enumerate() {
             if !self.group.strategy.may_start(self.is_starting, index, &stages) {

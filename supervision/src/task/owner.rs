@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::crash::CrashKind;
 use crate::end::{EndReason, KillSwitch};
 use crate::error::ActorError;
-use crate::panics::{catch, injected_panic};
+use crate::panics::{catch_panic_as_text, injected_panic};
 use crate::slot::{Slot, TaskControl};
 use crate::tree::Tree;
 
@@ -80,7 +80,7 @@ impl TaskOwner {
     }
 
     /// Polls a task's future until it returns. Returns `None` if the task has panicked or failed, or if the owner has ended.
-    pub(crate) async fn run<T, Work>(
+    pub(crate) async fn run_task<T, Work>(
         self: &Arc<Self>,
         name: &'static str,
         mut work: Pin<&mut Work>,
@@ -96,7 +96,7 @@ impl TaskOwner {
             if self.has_ended.load(Ordering::SeqCst) {
                 return Poll::Ready(None);
             }
-            let polled = catch(|| {
+            let polled = catch_panic_as_text(|| {
                 if self.must_panic.load(Ordering::SeqCst) && self.must_panic.swap(false, Ordering::SeqCst) {
                     injected_panic();
                 }

@@ -27,7 +27,7 @@ use store::{
 use tokio::task::JoinSet;
 
 /// The most commands that are proposed to the store concurrently.
-const AT_ONCE: usize = 512;
+const MAX_CONCURRENT_COMMANDS: usize = 512;
 
 #[tokio::main]
 async fn main() {
@@ -36,10 +36,10 @@ async fn main() {
         .map_or(100_000, |text| text.parse().unwrap());
     let dir = PathBuf::from(format!("{}/directory-{accounts}", std::env::temp_dir().display()));
     let config = Config::of(Profile::Development);
-    let last = fill(&dir, &config, accounts).await;
+    let last = fill_store(&dir, &config, accounts).await;
     // Open the store again, so that its cache is empty for the measurement.
     let (store, _) = Store::open(&dir, Options::default()).unwrap();
-    let before = resident();
+    let before = resident_bytes();
     let started = Instant::now();
     let mut snapshot = DirectorySnapshot::read(&store.snapshot(), &config);
     println!(
@@ -47,7 +47,7 @@ async fn main() {
         snapshot.accounts(),
         started.elapsed()
     );
-    println!("resident memory: {} MiB more", (resident() - before) >> 20);
+    println!("resident memory: {} MiB more", (resident_bytes() - before) >> 20);
     let started = Instant::now();
     for _ in 0..1000 {
         let mut next = snapshot.clone();
@@ -68,7 +68,7 @@ async fn main() {
     fs::remove_dir_all(dir).unwrap();
 }
 
-async fn fill(dir: &PathBuf, config: &Config, accounts: usize) -> AccountId {
+async fn fill_store(dir: &PathBuf, config: &Config, accounts: usize) -> AccountId {
     fs::create_dir_all(dir).unwrap();
     let (store, _) = Store::open(dir, Options::default()).unwrap();
     let node = Node::new(store, Clock::system(), config);
@@ -106,7 +106,7 @@ async fn fill(dir: &PathBuf, config: &Config, accounts: usize) -> AccountId {
         };
         let node = node.clone();
         proposals.spawn(async move { node.propose(Command::CreateAccount(account)).await.unwrap() });
-        if proposals.len() >= AT_ONCE {
+        if proposals.len() >= MAX_CONCURRENT_COMMANDS {
             proposals.join_next().await.unwrap().unwrap();
         }
     }
@@ -115,7 +115,7 @@ async fn fill(dir: &PathBuf, config: &Config, accounts: usize) -> AccountId {
 }
 
 /// The resident memory of this process, in bytes.
-fn resident() -> usize {
+fn resident_bytes() -> usize {
     let pages = fs::read_to_string("/proc/self/statm").unwrap();
     let pages: usize = pages.split(' ').nth(1).unwrap().parse().unwrap();
     pages * 4096

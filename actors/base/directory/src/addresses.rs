@@ -59,11 +59,11 @@ pub fn check_unused(view: &View, address: &EmailAddress) -> Result<(), Problem> 
     Err(Problem::failed(format!("{address} is taken by {by}")))
 }
 
-pub(crate) fn address_taken(address: &EmailAddress) -> Problem {
+pub(crate) fn address_taken_error(address: &EmailAddress) -> Problem {
     Problem::failed(format!("{address} is taken"))
 }
 
-pub(crate) fn not_in_local_domain(address: &EmailAddress) -> Problem {
+pub(crate) fn not_in_local_domain_error(address: &EmailAddress) -> Problem {
     Problem::not_found(format!(
         "{address} is in no local domain; add the domain first (`domain add`)"
     ))
@@ -81,8 +81,9 @@ pub(crate) fn check_new_alias(view: &View, address: &EmailAddress) -> Result<Ten
     let domain = address
         .domain()
         .name()
-        .ok_or_else(|| not_in_local_domain(address))?;
-    let tenant = directory::tenant_of_domain(view, domain)?.ok_or_else(|| not_in_local_domain(address))?;
+        .ok_or_else(|| not_in_local_domain_error(address))?;
+    let tenant =
+        directory::tenant_of_domain(view, domain)?.ok_or_else(|| not_in_local_domain_error(address))?;
     check_unused(view, address)?;
     plan(view, tenant)?
         .check_active()
@@ -91,15 +92,15 @@ pub(crate) fn check_new_alias(view: &View, address: &EmailAddress) -> Result<Ten
 }
 
 /// Commits a command that creates an address, and explains a rejection in terms of that address.
-pub(crate) async fn commit_address(
+pub(crate) async fn commit_new_address(
     context: &AdminContext,
     command: Command,
     address: &EmailAddress,
 ) -> Result<(), Problem> {
     match commit(context, command).await {
         Ok(_) => Ok(()),
-        Err(ProposeError::Rejected(Rejected::Exists(Noun::Address))) => Err(address_taken(address)),
-        Err(ProposeError::Rejected(Rejected::NoSuchDomain)) => Err(not_in_local_domain(address)),
+        Err(ProposeError::Rejected(Rejected::Exists(Noun::Address))) => Err(address_taken_error(address)),
+        Err(ProposeError::Rejected(Rejected::NoSuchDomain)) => Err(not_in_local_domain_error(address)),
         Err(error) => Err(error.into()),
     }
 }
@@ -112,7 +113,7 @@ pub(crate) fn format_address_arguments(addresses: &[EmailAddress]) -> String {
 
 /// Returns a warning for each alias target that does not exist, which is probably a typing error. Only targets in the alias's own
 /// domain are checked, because the caller may have no right to see other domains.
-pub(crate) async fn note_unknown_targets(
+pub(crate) async fn warn_of_unknown_targets(
     context: &AdminContext,
     alias: &EmailAddress,
     mut targets: Vec<EmailAddress>,

@@ -21,7 +21,7 @@ use store::{
 };
 
 use crate::{
-    addresses::{check_target, format_address_arguments, note_unknown_targets},
+    addresses::{check_target, format_address_arguments, warn_of_unknown_targets},
     argument, commit, current_snapshot, find_domain, make, require_format_level,
 };
 
@@ -61,7 +61,7 @@ impl Destination {
     }
 
     /// Formats the targets as arguments of `alias add` or `alias set`. An empty list of targets is formatted as `--discard`.
-    pub(crate) fn arguments(targets: &[EmailAddress]) -> String {
+    pub(crate) fn format_arguments(targets: &[EmailAddress]) -> String {
         if targets.is_empty() {
             "--discard".to_owned()
         } else {
@@ -101,7 +101,7 @@ async fn find_alias(
 
 /// Reads an alias, and returns a `SetAlias` command whose old and new targets are still equal. The caller then puts the new targets
 /// into the command's field `after`.
-async fn begin_edit(context: &AdminContext, address: &EmailAddress) -> Result<SetAlias, Problem> {
+async fn begin_alias_edit(context: &AdminContext, address: &EmailAddress) -> Result<SetAlias, Problem> {
     require_format_level(context).await?;
     let (tenant, address, targets) = find_alias(context, address).await?;
     Ok(SetAlias {
@@ -121,7 +121,7 @@ async fn save_alias(
     check_targets(&set.after)?;
     let work_context = context.clone();
     let work = async move {
-        let notes = note_unknown_targets(&work_context, &set.address, new).await?;
+        let notes = warn_of_unknown_targets(&work_context, &set.address, new).await?;
         commit(&work_context, Command::SetAlias(set)).await?;
         Ok(notes)
     };
@@ -143,11 +143,11 @@ impl Operation for AliasSet {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let mut set = begin_edit(context, &self.address).await?;
+        let mut set = begin_alias_edit(context, &self.address).await?;
         let undo = format!(
             "alias set {} {}",
             argument(&set.address),
-            Destination::arguments(&set.after)
+            Destination::format_arguments(&set.after)
         );
         let (targets, what) = self.destination.validate(context, &set.address).await?;
         set.after.clone_from(&targets);
@@ -170,7 +170,7 @@ impl Operation for AliasMemberAdd {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let mut set = begin_edit(context, &self.address).await?;
+        let mut set = begin_alias_edit(context, &self.address).await?;
         let mut known = HashSet::<_>::from_iter(set.after.iter().map(EmailAddress::lookup_key));
         let given = self.targets.into_iter().map(|target| target.0);
         let new = Vec::from_iter(given.filter(|target| known.insert(target.lookup_key())));
@@ -213,7 +213,7 @@ impl Operation for AliasMemberRemove {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Changed, Problem> {
-        let mut set = begin_edit(context, &self.address).await?;
+        let mut set = begin_alias_edit(context, &self.address).await?;
         let given = HashSet::<_>::from_iter(self.targets.iter().map(|target| target.lookup_key()));
         let removed = Vec::from_iter(
             set.after

@@ -200,7 +200,7 @@ impl Actor for Authenticator {
             decoy: Arc::new(PasswordHash::decoy(rand::random(), argon2_cost(auth)?)),
             workers: Arc::new(Semaphore::new(auth.workers as usize)),
             hashing: LoginPermits::new(hashing_limits(auth)),
-            exchanges: LoginPermits::new(exchange_limits(auth)),
+            exchanges: LoginPermits::new(scram_exchange_limits(auth)),
             hashes: 0,
             binds: FailedBinds::new(),
             clock: args.clock,
@@ -215,12 +215,12 @@ impl Actor for Authenticator {
                 attempt,
                 password,
                 reply,
-            } => state.admit(ctx, attempt, LoginRequest::Verify(password, reply)),
+            } => state.throttle_attempt(ctx, attempt, LoginRequest::Verify(password, reply)),
             Msg::FindVerifier { attempt, reply } => {
-                state.admit(ctx, attempt, LoginRequest::FindVerifier(reply));
+                state.throttle_attempt(ctx, attempt, LoginRequest::FindVerifier(reply));
             }
             Msg::Admitted(admitted) => state.start_admitted_login(ctx, admitted),
-            Msg::Hashed(hashed) => state.finish_check(ctx, hashed),
+            Msg::Hashed(hashed) => state.finish_password_check(ctx, hashed),
             Msg::Succeeded(attempt) => state.record_success(&attempt),
             Msg::Failed { attempt, reply } => state.record_failure(ctx, &attempt, move || reply.send(())),
         }
@@ -233,15 +233,15 @@ impl Actor for Authenticator {
         state.decoy = Arc::new(PasswordHash::decoy(rand::random(), argon2_cost(auth)?));
         state.workers = Arc::new(Semaphore::new(auth.workers as usize));
         state.hashing = LoginPermits::new(hashing_limits(auth));
-        state.exchanges = LoginPermits::new(exchange_limits(auth));
+        state.exchanges = LoginPermits::new(scram_exchange_limits(auth));
         Ok(())
     }
 
     fn inspect(state: &State) -> Inspection {
         Inspection::default()
             .with("waiting", state.tasks.len())
-            .with("hashing", state.hashing.issued())
-            .with("exchanges", state.exchanges.issued())
+            .with("hashing", state.hashing.count_in_use())
+            .with("exchanges", state.exchanges.count_in_use())
             .with("hashes", state.hashes)
             .with("failing_sources", state.throttle.peers())
             .with("cached", state.cache.lock().len())
@@ -251,7 +251,7 @@ impl Actor for Authenticator {
 impl State {
     /// Applies the throttle: an attempt proceeds, is delayed or is refused, depending on earlier failures of its IP address and its
     /// account.
-    fn admit(&mut self, ctx: &Context<Msg>, attempt: LoginAttempt, request: LoginRequest) {
+    fn throttle_attempt(&mut self, ctx: &Context<Msg>, attempt: LoginAttempt, request: LoginRequest) {
         // Remove the finished tasks from the task set, or the actor's status would count them as waiting logins. Spawning a task would
         // remove them too, but a login with a cached password spawns none.
         while self.tasks.try_join_next().is_some() {}
@@ -300,7 +300,7 @@ impl State {
         } = admitted;
         match request {
             LoginRequest::Verify(password, reply) => {
-                self.verify(ctx, attempt, is_known_address, password, reply);
+                self.start_password_check(ctx, attempt, is_known_address, password, reply);
             }
             LoginRequest::FindVerifier(reply) => reply.send(self.find_verifier(&attempt, is_known_address)),
         }
@@ -365,7 +365,7 @@ impl State {
 
     /// Checks the password of a login attempt that has passed the throttle. App passwords and cached passwords are accepted at
     /// once. Any other password needs a hash or an LDAP bind, which runs in a task and comes back as [`Msg::Hashed`].
-    fn verify(
+    fn start_password_check(
         &mut self,
         ctx: &Context<Msg>,
         attempt: LoginAttempt,
@@ -386,7 +386,7 @@ impl State {
             .as_ref()
             .filter(|(account, _)| self.is_main_password_allowed(*account, &attempt))
             .and_then(|(account, credentials)| {
-                StoredPassword::of(&snapshot, &config, *account, credentials.password.as_ref())
+                StoredPassword::of_account(&snapshot, &config, *account, credentials.password.as_ref())
             });
 
         if let Some((account, credentials)) = &account {
@@ -415,12 +415,12 @@ impl State {
         let check: Pin<Box<dyn Future<Output = CheckOutcome> + Send>> = match (stored, entry) {
             (Some(stored), Some(entry)) => {
                 match self.admit_bind(&stored, &entry, &password, is_known_address) {
-                    BindAdmission::Ask => Box::pin(bind(stored, entry, password.clone())),
+                    BindAdmission::Ask => Box::pin(check_by_ldap_bind(stored, entry, password.clone())),
                     BindAdmission::KnownWrong => Box::pin(async { CheckOutcome::Hashed(None) }),
                     BindAdmission::Wait => return reply.send(PasswordResult::Throttled),
                 }
             }
-            (stored, _) => Box::pin(self.hash(stored, password.clone(), config)),
+            (stored, _) => Box::pin(self.hash_and_compare(stored, password.clone(), config)),
         };
 
         let me = ctx.address();
@@ -437,7 +437,7 @@ impl State {
         });
     }
 
-    fn hash(
+    fn hash_and_compare(
         &mut self,
         stored: Option<StoredPassword>,
         password: Secret,
@@ -450,7 +450,7 @@ impl State {
 
         async move {
             let worker = workers.acquire().await;
-            let compare = move || checks::compare(stored, &password, &decoy, &config.auth);
+            let compare = move || checks::compare_with_stored_hash(stored, &password, &decoy, &config.auth);
             // A panic while hashing counts as a wrong password. If it crashed the actor, any client could reset the counts of
             // failed logins.
             let verified = catching(pin!(blocking(compare))).await.unwrap_or_else(|panic| {
@@ -511,7 +511,7 @@ impl State {
 
         credentials.app_passwords.iter().any(|known| {
             given.matches(&known.hash)
-                && snapshot.app_password_opens(account, known, attempt.protocol, now)
+                && snapshot.app_password_allows_login(account, known, attempt.protocol, now)
                 && snapshot.password_works_from(account, Some(known), attempt.peer)
         })
     }
@@ -529,7 +529,7 @@ impl State {
     }
 
     /// Answers a login whose password has been checked, and caches a right password.
-    fn finish_check(&mut self, ctx: &Context<Msg>, hashed: HashedAttempt) {
+    fn finish_password_check(&mut self, ctx: &Context<Msg>, hashed: HashedAttempt) {
         let HashedAttempt {
             attempt,
             password,
@@ -592,7 +592,7 @@ impl State {
     }
 }
 
-async fn bind(stored: StoredPassword, entry: Arc<LdapEntry>, password: Secret) -> CheckOutcome {
+async fn check_by_ldap_bind(stored: StoredPassword, entry: Arc<LdapEntry>, password: Secret) -> CheckOutcome {
     // A panic counts as an outage of the LDAP server, so that a malformed answer cannot crash the authenticator again and again.
     let binding = ldap::try_password(&entry.directory, &entry.name, password.expose());
     let answer = catching(pin!(binding)).await.unwrap_or_else(|panic| {
@@ -625,7 +625,7 @@ fn hashing_limits(auth: &AuthConfig) -> PermitLimits {
 
 /// The limits on SCRAM exchanges. An exchange costs little, and each connection has at most one, so only the number per IP address
 /// is limited.
-fn exchange_limits(auth: &AuthConfig) -> PermitLimits {
+fn scram_exchange_limits(auth: &AuthConfig) -> PermitLimits {
     PermitLimits {
         all: u32::MAX,
         unknown: u32::MAX,

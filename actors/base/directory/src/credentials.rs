@@ -256,7 +256,7 @@ impl DirectorySnapshot {
                 let found = self.app_password(account, *fingerprint);
 
                 let is_valid = found.is_some_and(|found| match protocol {
-                    Some(protocol) => self.app_password_opens(account, found, protocol, now),
+                    Some(protocol) => self.app_password_allows_login(account, found, protocol, now),
                     None => found.expires.is_none_or(|end| now < end),
                 });
                 if is_valid {

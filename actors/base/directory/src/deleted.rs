@@ -15,7 +15,7 @@ use store::{
 use crate::{
     DirectorySnapshot, access,
     accounts::lookup::FoundAccount,
-    addresses::{commit_address, domain_of_account, not_in_local_domain},
+    addresses::{commit_new_address, domain_of_account, not_in_local_domain_error},
     argument, commit, lists,
     succession::{self, Handover},
     suspended,
@@ -52,7 +52,7 @@ impl FoundDeleted {
     /// # Errors
     /// Fails if the store cannot be read.
     pub fn vacate(&self, view: &View, snapshot: &DirectorySnapshot) -> Result<Vec<Command>, Problem> {
-        succession::plan_expiry(
+        succession::plan_alias_removal_at_purge(
             view,
             snapshot,
             self.tenant,
@@ -117,7 +117,7 @@ pub async fn with_address(
 }
 
 /// Soft-deletes an account, so that it can be restored. Also takes the account off its mailing lists, and ends its sessions.
-pub(crate) async fn retire(context: &AdminContext, account: &FoundAccount) -> Result<(), Problem> {
+pub(crate) async fn soft_delete(context: &AdminContext, account: &FoundAccount) -> Result<(), Problem> {
     let &FoundAccount { tenant, id, .. } = account;
     let address = account.record.address.clone();
     let read = context.read(move |store| lists::plan_leaving_lists(&store.snapshot(), tenant, &address));
@@ -270,7 +270,7 @@ impl Operation for AccountUndelete {
                 address: address.clone(),
             }));
             for part in commands.rchunks(MAX_BATCH).rev() {
-                commit_address(&work_context, Command::Batch(Batch(part.to_vec())), &address).await?;
+                commit_new_address(&work_context, Command::Batch(Batch(part.to_vec())), &address).await?;
             }
             Ok(Notes::from(notes))
         };
@@ -287,7 +287,7 @@ fn check_restorable_at(
     address: &EmailAddress,
 ) -> Result<(), Problem> {
     if directory::tenant_of_domain(view, domain_of_account(address)?)? != Some(tenant) {
-        return Err(not_in_local_domain(address));
+        return Err(not_in_local_domain_error(address));
     }
     if directory::find_address(view, address)?.is_some() {
         return Err(Problem::failed(format!(

@@ -37,7 +37,7 @@ impl Directory {
         node: &Node,
         name: &DomainName,
     ) -> Result<Option<Arc<DomainKeys>>, Problem> {
-        let Some(cell) = self.snapshot().key_cell(name) else {
+        let Some(cell) = self.snapshot().dkim_key_cache(name) else {
             return Ok(None);
         };
         let read = || async {

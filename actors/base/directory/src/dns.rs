@@ -173,7 +173,7 @@ pub async fn check(domain: &Domain, config: &Config) -> Result<Vec<DnsRow>, Prob
 /// The records that a domain needs in an empty zone. No DNS query is made.
 #[must_use]
 pub fn needed(domain: &Domain, config: &Config, enforcement: Enforcement) -> Vec<DnsRow> {
-    record::needed(domain, config, enforcement)
+    record::needed_records(domain, config, enforcement)
         .into_iter()
         .map(|record| record.into_row(DnsState::NotChecked, None))
         .collect()
@@ -197,12 +197,13 @@ pub async fn compare(
     lookups: &Result<Lookups, DnsError>,
 ) -> Result<Vec<DnsRow>, Problem> {
     // Query all records concurrently, because a DNS server that does not answer costs a full timeout for each.
-    let records = record::needed(domain, config, enforcement).into_iter();
+    let records = record::needed_records(domain, config, enforcement).into_iter();
     let checks = join_all(records.map(|record| record.check(lookups.clone())));
 
     let resolver = lookups.clone().map(|lookups| lookups.any);
     let reverse_checks = direct_mail_sources(&domain.name, config).into_iter();
-    let reverse_checks = join_all(reverse_checks.map(|source| reverse::check(resolver.clone(), source)));
+    let reverse_checks =
+        join_all(reverse_checks.map(|source| reverse::check_reverse_dns(resolver.clone(), source)));
 
     let (mut rows, reverse_rows) = join(checks, reverse_checks).await;
     for row in reverse_rows.into_iter().flatten() {

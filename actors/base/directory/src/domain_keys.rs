@@ -17,7 +17,7 @@ pub struct DomainKeys {
 
 /// The cache of a domain's DKIM keys, which are read from the store at their first use. Any change of the domain replaces this
 /// cache with an empty one.
-pub(crate) type KeyCell = Arc<OnceCell<Arc<DomainKeys>>>;
+pub(crate) type DkimKeyCache = Arc<OnceCell<Arc<DomainKeys>>>;
 
 impl DomainKeys {
     /// Parses the stored keys of a domain, and keeps the first usable key of each algorithm.

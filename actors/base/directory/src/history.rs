@@ -73,7 +73,7 @@ impl LoginRecorder {
     pub fn record(&self, tenant: TenantId, account: AccountId, what: String, peer: IpAddr) {
         let now = self.node.clock.latest();
         let peer = peer.to_canonical();
-        if !self.is_new_in_period((account, &what, peer), now) {
+        if !self.remember_login_if_new((account, &what, peer), now) {
             return;
         }
         let node = self.node.clone();
@@ -83,14 +83,14 @@ impl LoginRecorder {
             reason = "the entry must be written even if the session ends right after its login"
         )]
         tokio::spawn(boxed(async move {
-            if let Err(error) = save(&node, tenant, account, access).await {
+            if let Err(error) = save_access(&node, tenant, account, access).await {
                 tracing::warn!(target: "angarium::security", %account, %peer, why = %error, "cannot record a log-in in the access history");
             }
         }));
     }
 
     /// Remembers a login, and returns whether it is the first of its kind in the current hour (see [`DEDUPLICATION_PERIOD_SECONDS`]).
-    fn is_new_in_period(&self, used: impl Hash, now: Timestamp) -> bool {
+    fn remember_login_if_new(&self, used: impl Hash, now: Timestamp) -> bool {
         let period = now.as_secs() / DEDUPLICATION_PERIOD_SECONDS;
         let mut recorded = self.recorded.lock();
         if recorded.0 != period || recorded.1.len() >= MAX_REMEMBERED_LOGINS {
@@ -125,7 +125,7 @@ pub async fn record_use(
 
     let by = Some(call.caller.name.clone());
     let access = new_access(by, what.to_owned(), None, context.clock.latest());
-    save(&context.node, account.tenant, account.id, access).await
+    save_access(&context.node, account.tenant, account.id, access).await
 }
 
 const fn new_access(by: Option<String>, what: String, peer: Option<IpAddr>, now: Timestamp) -> AccountAccess {
@@ -138,7 +138,12 @@ const fn new_access(by: Option<String>, what: String, peer: Option<IpAddr>, now:
     }
 }
 
-async fn save(node: &Node, tenant: TenantId, account: AccountId, new: AccountAccess) -> Result<(), Problem> {
+async fn save_access(
+    node: &Node,
+    tenant: TenantId,
+    account: AccountId,
+    new: AccountAccess,
+) -> Result<(), Problem> {
     let name = account.to_string();
     for _ in 0..MAX_WRITE_ATTEMPTS {
         let old = node.read_saved(ACCESS_HISTORIES, tenant, &name).await?;

@@ -68,7 +68,7 @@ impl Actor for DirectoryKeeper {
         tasks.spawn("loader", run_loader(args.clone()));
         tasks.spawn(
             "credentials",
-            connections::watch(args.node.clone(), args.directory.clone()),
+            connections::watch_credentials(args.node.clone(), args.directory.clone()),
         );
 
         if args.node.cluster.is_some() {
@@ -113,7 +113,7 @@ impl Actor for DirectoryKeeper {
             .with("domains", snapshot.domains())
             .with("accounts", snapshot.accounts())
             .with("unreadable", snapshot.unreadable())
-            .with("visited", snapshot.visited())
+            .with("visited", snapshot.visited_index_entries())
             .with("incomplete_tenants", snapshot.incomplete_tenants().count())
     }
 }
@@ -138,7 +138,7 @@ async fn apply_changes(args: &Args, changes: Vec<Change>) -> Result<(), ActorErr
     loop {
         let changes = Arc::clone(&changes);
         let applied = args.directory.edit(&args.node, move |backlog, store, snapshot| {
-            backlog.apply(store, snapshot, &changes)
+            backlog.apply_changes(store, snapshot, &changes)
         });
         if applied.await?.is_ok() {
             return Ok(());
@@ -155,7 +155,7 @@ async fn run_loader(Args { node, directory }: Args) {
         }
 
         let step = directory.edit(&node, |backlog, store, snapshot| {
-            Ok::<_, StoreError>(backlog.step(store, snapshot))
+            Ok::<_, StoreError>(backlog.load_next_batch(store, snapshot))
         });
         match step.await {
             Ok(Ok(true)) => continue,

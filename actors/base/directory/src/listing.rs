@@ -44,8 +44,8 @@ impl Listing {
         reach: &Reach,
         row: impl Fn(TenantId, Option<String>, Address) -> Result<Option<R>, ReadError>,
     ) -> Result<Vec<R>, Problem> {
-        let after: Option<EmailAddress> = self.after()?;
-        let tenants = self.tenants(view, after.as_ref().and_then(|after| after.domain().name()))?;
+        let after: Option<EmailAddress> = self.parse_after_option()?;
+        let tenants = self.tenants_to_list(view, after.as_ref().and_then(|after| after.domain().name()))?;
         let mut rows = Vec::new();
         let mut after = after.map(|after| after.lookup_key());
         let text = self.search.as_deref().unwrap_or_default();
@@ -77,8 +77,8 @@ impl Listing {
         row: impl Fn(Option<String>, Domain) -> R,
     ) -> Result<Vec<R>, Problem> {
         let mut rows = Vec::new();
-        let mut after = self.after()?;
-        for (tenant, name) in self.tenants(view, after.as_ref())? {
+        let mut after = self.parse_after_option()?;
+        for (tenant, name) in self.tenants_to_list(view, after.as_ref())? {
             for domain in directory::domains_after(view, tenant, after.take().as_ref()) {
                 let domain = domain?;
                 if Some(rows.len()) == self.limit {
@@ -92,7 +92,7 @@ impl Listing {
         Ok(rows)
     }
 
-    fn after<T: Word>(&self) -> Result<Option<T>, Problem> {
+    fn parse_after_option<T: Word>(&self) -> Result<Option<T>, Problem> {
         self.after
             .as_deref()
             .map(T::parse)
@@ -102,7 +102,7 @@ impl Listing {
 
     /// The tenants to list. The list starts with the tenant that owns the domain `from`, because the previous page ended in that
     /// domain.
-    fn tenants(
+    fn tenants_to_list(
         &self,
         view: &View,
         from: Option<&DomainName>,

@@ -78,13 +78,13 @@ impl KnownList {
     }
 
     /// The name of a member's record in [`LIST_MEMBERS`].
-    fn member_name(&self, number: u64) -> String {
+    fn member_record_name(&self, number: u64) -> String {
         format!("{}/{number:014x}", self.settings.id)
     }
 
     /// Reads the member with this [`member_number`], which is derived from the member's address.
     pub async fn member(&self, node: &Node, number: u64) -> Result<Option<ListMember>, Problem> {
-        node.read_saved(LIST_MEMBERS, self.tenant, &self.member_name(number))
+        node.read_saved(LIST_MEMBERS, self.tenant, &self.member_record_name(number))
             .await
     }
 
@@ -96,7 +96,7 @@ impl KnownList {
         after: Option<u64>,
     ) -> impl Iterator<Item = Result<ListMember, StoreError>> + use<'v> {
         let prefix = format!("{}/", self.settings.id);
-        let after = after.map_or_else(|| prefix.clone(), |number| self.member_name(number));
+        let after = after.map_or_else(|| prefix.clone(), |number| self.member_record_name(number));
         saved_after(view, &LIST_MEMBERS, self.tenant, Some(&after))
             .take_while(move |row| row.as_ref().map_or(true, |(name, _)| name.starts_with(&prefix)))
             .map(|row| row.map(|(_, member)| member))
@@ -110,7 +110,7 @@ impl KnownList {
 
     /// Builds the command that replaces the list's settings and increments its revision. The store rejects the command as stale if
     /// the list was changed or deleted since it was read.
-    fn revision_command(&self, mut after: MailingList) -> Command {
+    fn update_settings_command(&self, mut after: MailingList) -> Command {
         after.revision += 1;
         Command::SetList(Box::new(SetList {
             tenant: self.tenant,
@@ -122,7 +122,7 @@ impl KnownList {
 
     /// Builds the write that stores the record of a member.
     pub fn saving(&self, member: &ListMember) -> Result<Save, RecordError> {
-        let name = self.member_name(member_number(&member.address));
+        let name = self.member_record_name(member_number(&member.address));
         Save::new(&LIST_MEMBERS, self.tenant, &name, member)
     }
 
@@ -131,7 +131,7 @@ impl KnownList {
         Command::Save(Save::delete(
             &LIST_MEMBERS,
             self.tenant,
-            &self.member_name(number),
+            &self.member_record_name(number),
         ))
     }
 
@@ -151,7 +151,7 @@ impl KnownList {
         directory: &DirectorySnapshot,
         post: ListPost<'_>,
     ) -> Result<PostVerdict, Problem> {
-        if let Some(refusal) = self.refusal(directory, &post) {
+        if let Some(refusal) = self.refusal_under_any_policy(directory, &post) {
             return Ok(refusal);
         }
 
@@ -203,13 +203,17 @@ impl KnownList {
             names.is_some_and(|(one, other)| is_same_organization(one, other))
                 || one.ends_with(&other)
                 || other.ends_with(&one)
-                || directory.own_domain(self.tenant, &author).is_some()
+                || directory.domain_in_tenant(self.tenant, &author).is_some()
         };
         post.screening.is_checked && post.header.author().is_none_or(is_related)
     }
 
     /// The refusals that apply under every posting policy: for a disabled list, a mail loop, a bounce or an automatic reply.
-    fn refusal(&self, directory: &DirectorySnapshot, post: &ListPost<'_>) -> Option<PostVerdict> {
+    fn refusal_under_any_policy(
+        &self,
+        directory: &DirectorySnapshot,
+        post: &ListPost<'_>,
+    ) -> Option<PostVerdict> {
         // A null return path alone does not mean a bounce: automatically generated alerts have one, too. RFC 3834 §5
         let is_bounce = (*post.sender == ReversePath::Null
             && !post.header.has("auto-submitted", "auto-generated"))
@@ -273,7 +277,7 @@ fn lists_with_membership(
         }
     })?;
     let with_member = |list: KnownList| {
-        saved(view, &LIST_MEMBERS, tenant, &list.member_name(number)).map(|member| (list, member))
+        saved(view, &LIST_MEMBERS, tenant, &list.member_record_name(number)).map(|member| (list, member))
     };
     all.into_iter().map(with_member).collect()
 }
@@ -308,7 +312,7 @@ pub(crate) fn plan_member_replacement(
             if is_moderator && let Some(new) = new {
                 after.moderators.push(new.clone());
             }
-            commands.push(list.revision_command(after));
+            commands.push(list.update_settings_command(after));
         }
 
         let Some(member) = member else { continue };
@@ -379,7 +383,7 @@ pub(crate) fn plan_rejoining_lists(
         if is_moderator && !after.moderators.contains(address) {
             after.moderators.push(address.clone());
         }
-        commands.push(known.revision_command(after));
+        commands.push(known.update_settings_command(after));
         if let Some(member) = member {
             let address = address.clone();
             commands.push(Command::Save(known.saving(&ListMember { address, ..member })?));

@@ -22,7 +22,7 @@ use tokio::sync::{Mutex, Notify, Semaphore};
 
 use crate::{DirectorySnapshot, snapshot::pages::TenantCursor};
 
-const RECORDS_PER_STEP: usize = if cfg!(test) { 3 } else { 4096 };
+const RECORDS_PER_LOADING_STEP: usize = if cfg!(test) { 3 } else { 4096 };
 
 /// The directory is loaded in steps, each with a budget of records. Each tenant that a step reads is charged this many records on top
 /// of its own, for the fixed cost of a query.
@@ -112,7 +112,8 @@ impl LoadingBacklog {
         *self = Self::new(store, snapshot)?;
 
         let mut steps = 0;
-        while (steps < MIN_STEPS_BEFORE_PUBLISHING || started.elapsed() < time) && self.step(store, snapshot)
+        while (steps < MIN_STEPS_BEFORE_PUBLISHING || started.elapsed() < time)
+            && self.load_next_batch(store, snapshot)
         {
             steps += 1;
         }
@@ -122,9 +123,9 @@ impl LoadingBacklog {
         Ok(())
     }
 
-    /// Makes one loading step: reads up to [`RECORDS_PER_STEP`] records from the next tenants. Returns whether any tenant could be
-    /// tried. Does blocking I/O.
-    pub(crate) fn step(&mut self, store: &Store, snapshot: &mut DirectorySnapshot) -> bool {
+    /// Makes one loading step: reads up to [`RECORDS_PER_LOADING_STEP`] records from the next tenants. Returns whether any tenant could
+    /// be tried. Does blocking I/O.
+    pub(crate) fn load_next_batch(&mut self, store: &Store, snapshot: &mut DirectorySnapshot) -> bool {
         self.failed_at.retain(|_, at| at.elapsed() < RETRY_PAUSE);
 
         // Work on copies of the loading positions and of the directory's snapshot, so that the originals stay unchanged if the database
@@ -132,7 +133,7 @@ impl LoadingBacklog {
         let view = store.snapshot();
         let mut cursors = self.cursors.clone();
         let mut next = snapshot.clone();
-        let mut room = RECORDS_PER_STEP;
+        let mut room = RECORDS_PER_LOADING_STEP;
 
         for _ in 0..cursors.len() {
             let Some(mut cursor) = cursors.pop_front() else {
@@ -162,7 +163,7 @@ impl LoadingBacklog {
         if let Some(started) = self.started.take_if(|_| snapshot.is_complete()) {
             log_completion(snapshot, started);
         }
-        room < RECORDS_PER_STEP
+        room < RECORDS_PER_LOADING_STEP
     }
 
     fn count_failure(&mut self, snapshot: &DirectorySnapshot, tenant: TenantId, error: &StoreError) {
@@ -189,7 +190,7 @@ impl LoadingBacklog {
     /// Re-reads changed records. If a tenant's database (shard) is down, its changes are postponed and the tenant is marked as not
     /// fully loaded, so that the changes of other tenants are not held up. After an error the snapshot must be discarded. Does blocking
     /// I/O.
-    pub(crate) fn apply(
+    pub(crate) fn apply_changes(
         &mut self,
         store: &Store,
         snapshot: &mut DirectorySnapshot,

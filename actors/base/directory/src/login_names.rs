@@ -84,7 +84,7 @@ impl Operation for LoginNameAdd {
         };
         let wanted = name.clone();
         let claim = server
-            .read(move |store| prepare_claim(&store.snapshot(), &wanted, owner))
+            .read(move |store| build_assign_name_command(&store.snapshot(), &wanted, owner))
             .await?;
 
         let address = &account.record.address;
@@ -99,7 +99,7 @@ impl Operation for LoginNameAdd {
         let work = async move {
             match commit(&server, claim).await {
                 Ok(_) => Ok(Notes::default()),
-                Err(ProposeError::Rejected(Rejected::Stale(_))) => Err(name_taken(&name)),
+                Err(ProposeError::Rejected(Rejected::Stale(_))) => Err(name_taken_error(&name)),
                 Err(error) => Err(error.into()),
             }
         };
@@ -138,7 +138,7 @@ fn check_new_name(
         Some(holder) if holder == account.id => {
             return Err(Problem::failed(format!("{name} already logs in to {address}")));
         }
-        Some(_) => return Err(name_taken(name)),
+        Some(_) => return Err(name_taken_error(name)),
         None => {}
     }
 
@@ -152,12 +152,12 @@ fn check_new_name(
 
 /// Builds the command that assigns a login name to an account. The store rejects the command if another account gets the name
 /// first. Does blocking I/O.
-fn prepare_claim(view: &View, name: &str, owner: LoginNameOwner) -> Result<Command, Problem> {
+fn build_assign_name_command(view: &View, name: &str, owner: LoginNameOwner) -> Result<Command, Problem> {
     let earlier = saved(view, &LOGIN_NAMES, SYSTEM_TENANT, name)?;
     if let Some(earlier) = earlier
         && directory::account(view, earlier.tenant, earlier.account)?.is_some()
     {
-        return Err(name_taken(name));
+        return Err(name_taken_error(name));
     }
 
     let save = Save::new(&LOGIN_NAMES, SYSTEM_TENANT, name, &owner)?;
@@ -165,7 +165,7 @@ fn prepare_claim(view: &View, name: &str, owner: LoginNameOwner) -> Result<Comma
 }
 
 /// The error for a login name that is taken. It does not name the owner, because that account may belong to another tenant.
-fn name_taken(name: &str) -> Problem {
+fn name_taken_error(name: &str) -> Problem {
     Problem::failed(format!("the login name {name} is taken by another account"))
 }
 

@@ -175,7 +175,7 @@ impl GivenPassword {
             Self::Imported(hash) => (Some(Password::hashed(hash)), Notes::default()),
             Self::Clear(password) => {
                 let (password, scram) = password_hashing::hash(context, password).await?;
-                (Some(password), scram.notes())
+                (Some(password), scram.warnings())
             }
         })
     }

@@ -17,7 +17,7 @@ pub enum ScramSupport {
 }
 
 impl ScramSupport {
-    pub(crate) fn notes(self) -> Notes {
+    pub(crate) fn warnings(self) -> Notes {
         let note = "the password has characters that SASLprep forbids (RFC 4013): it works with PLAIN, not with SCRAM";
         match self {
             Self::Impossible => vec![note.to_owned()].into(),

@@ -123,7 +123,7 @@ fn restricted_protocols(
     }
 
     for protocol in &wanted {
-        options.check_use_in(*protocol)?;
+        options.check_usable_in_protocol(*protocol)?;
     }
 
     let mut protocols = RESTRICTED_PROTOCOLS.to_vec();

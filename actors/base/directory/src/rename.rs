@@ -25,7 +25,7 @@ use store::{
 
 use crate::{
     accounts::{FoundAccount, find, find_in},
-    addresses::{address_taken, commit_address, domain_of_account, not_in_local_domain},
+    addresses::{address_taken_error, commit_new_address, domain_of_account, not_in_local_domain_error},
     argument, has_format_level, profiles,
 };
 
@@ -129,7 +129,7 @@ impl AccountRename {
             let mut commands = renaming.lists;
             commands.insert(0, Command::RenameAccount(renaming.command));
             commands.extend(more);
-            commit_address(
+            commit_new_address(
                 &work_context,
                 handover.batch_with(&work_context, commands).await?,
                 &to,
@@ -219,7 +219,7 @@ fn plan_renaming(
     let key = from.lookup_key();
     let new_key = to.lookup_key();
     if from == to || (key == new_key && keeps_alias) {
-        return Err(address_taken(&to));
+        return Err(address_taken_error(&to));
     }
 
     let snapshot = store.snapshot();
@@ -232,9 +232,9 @@ fn plan_renaming(
     let takes_alias = match owners.get(&new_key).map(|(_, owner)| owner) {
         None => false,
         Some(AddressOwner::Account(owner)) if *owner == id => false,
-        Some(AddressOwner::Account(_)) => return Err(address_taken(&to)),
+        Some(AddressOwner::Account(_)) => return Err(address_taken_error(&to)),
         Some(AddressOwner::Alias(targets)) if targets.iter().all(|target| target.lookup_key() == key) => true,
-        Some(AddressOwner::Alias(_) | AddressOwner::List(_)) => return Err(address_taken(&to)),
+        Some(AddressOwner::Alias(_) | AddressOwner::List(_)) => return Err(address_taken_error(&to)),
     };
 
     let aliases = plan_alias_updates(&owners, &key, &to);
@@ -246,7 +246,7 @@ fn plan_renaming(
     })?;
     check_reference_count(&aliases, &domains)?;
 
-    let other_senders = other_senders(store, tenant, id, &key)?;
+    let other_senders = other_accounts_sending_as(store, tenant, id, &key)?;
     let lists = crate::lists::plan_member_replacement(&snapshot, tenant, &from, Some(&to))?;
     let command = RenameAccount {
         tenant,
@@ -273,7 +273,7 @@ fn check_same_tenant(view: &View, tenant: TenantId, to: &EmailAddress) -> Result
         Some(_) => Err(Problem::failed(format!(
             "{domain} belongs to another tenant, and an account cannot move to one"
         ))),
-        None => Err(not_in_local_domain(to)),
+        None => Err(not_in_local_domain_error(to)),
     }
 }
 
@@ -335,7 +335,7 @@ fn with_tag(address: &EmailAddress, tag: Option<&str>) -> EmailAddress {
 }
 
 /// The addresses of the other accounts that have the right to send as the normalised address `key`.
-fn other_senders(
+fn other_accounts_sending_as(
     store: &Store,
     tenant: TenantId,
     account: AccountId,

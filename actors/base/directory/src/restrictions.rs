@@ -99,7 +99,7 @@ impl RestrictionEdit {
         tenant: TenantId,
         account: AccountId,
     ) -> Result<Self, Problem> {
-        let edit = Self::begin_or_replace(context, tenant, account).await?;
+        let edit = Self::begin_ignoring_damage(context, tenant, account).await?;
         if matches!(edit.before, StoredRestrictions::Damaged) {
             return Err(Problem::failed(DAMAGED_RECORD_MESSAGE));
         }
@@ -107,7 +107,7 @@ impl RestrictionEdit {
     }
 
     /// Reads an account's restrictions in order to change them. A damaged record counts as having no restrictions.
-    async fn begin_or_replace(
+    async fn begin_ignoring_damage(
         context: &AdminContext,
         tenant: TenantId,
         account: AccountId,
@@ -215,7 +215,7 @@ impl Operation for AccountSet {
         }
 
         let mut edit = if self.sending.is_some() && self.password_networks.is_some() {
-            RestrictionEdit::begin_or_replace(context, account.tenant, account.id).await?
+            RestrictionEdit::begin_ignoring_damage(context, account.tenant, account.id).await?
         } else {
             RestrictionEdit::begin(context, account.tenant, account.id).await?
         };

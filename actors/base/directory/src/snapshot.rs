@@ -49,7 +49,7 @@ use store::record::{
 
 use self::{
     access_index::AccessIndex,
-    index::{CountedMap, Indexes},
+    index::{Indexes, VisitCountingMap},
     policy::PolicyIndex,
 };
 pub use self::{
@@ -58,7 +58,7 @@ pub use self::{
     policy::{SenderScope, sender_patterns},
     resolve::{Resolution, Routes},
 };
-use crate::domain_keys::KeyCell;
+use crate::domain_keys::DkimKeyCache;
 
 /// An immutable view of the directory. One snapshot covers all tenants, because domains and addresses are unique on a server.
 /// Clones are cheap: they share all unchanged data.
@@ -69,8 +69,8 @@ pub struct DirectorySnapshot {
     tenants: Arc<Tenants>,
     domains: HashTrieMapSync<DomainName, DirectoryDomain>,
     /// The account, alias or mailing list that owns each address, keyed by normalised address.
-    addresses: CountedMap<String, AddressOwner>,
-    accounts: CountedMap<AccountId, DirectoryAccount>,
+    addresses: VisitCountingMap<String, AddressOwner>,
+    accounts: VisitCountingMap<AccountId, DirectoryAccount>,
     /// The direct members of each group.
     members: HashTrieMapSync<AccountId, HashTrieSetSync<AccountId>>,
     /// For each tenant, the group that owns its public folders.
@@ -80,10 +80,10 @@ pub struct DirectorySnapshot {
     /// For each domain, the local parts of its wildcard aliases (those with `*`), the longest first.
     patterns: HashTrieMapSync<DomainName, Vec<String>>,
     policy: PolicyIndex,
-    validity: validity::ValidityIndex,
+    validity: validity::CredentialValidityIndex,
     login_names: login_names::LoginNameIndex,
     restrictions: restrictions::RestrictionIndex,
-    restricted: restricted_credentials::RestrictedIndex,
+    restricted: restricted_credentials::RestrictedCredentialIndex,
     /// The names of the LDAP directories in the configuration.
     ldap_sources: Arc<HashSet<String>>,
     /// The user features, such as masked addresses, that each tier (a tenant plan in the configuration) turns off, by the tier's
@@ -150,7 +150,7 @@ pub struct DirectoryTenant {
 pub(crate) struct DirectoryDomain {
     tenant: TenantId,
     catch_all: Option<EmailAddress>,
-    keys: KeyCell,
+    keys: DkimKeyCache,
 }
 
 #[derive(Clone)]
@@ -200,7 +200,7 @@ pub struct KnownList {
 
 impl DirectorySnapshot {
     /// The cache of a local domain's DKIM keys, which is filled at their first use. `None` if the domain is not local.
-    pub(super) fn key_cell(&self, domain: &DomainName) -> Option<KeyCell> {
+    pub(super) fn dkim_key_cache(&self, domain: &DomainName) -> Option<DkimKeyCache> {
         self.domains.get(domain).map(|domain| Arc::clone(&domain.keys))
     }
 
@@ -210,7 +210,11 @@ impl DirectorySnapshot {
     }
 
     /// The domain of an address, if that domain belongs to the given tenant.
-    pub(crate) fn own_domain(&self, tenant: TenantId, address: &EmailAddress) -> Option<&DirectoryDomain> {
+    pub(crate) fn domain_in_tenant(
+        &self,
+        tenant: TenantId,
+        address: &EmailAddress,
+    ) -> Option<&DirectoryDomain> {
         let domain = self.domains.get(address.domain().name()?)?;
         (domain.tenant == tenant).then_some(domain)
     }
@@ -250,7 +254,7 @@ impl DirectorySnapshot {
     /// The account of a normalised login name, with its passwords. `None` if the account is unknown, suspended, or a group.
     pub fn login(&self, name: &str) -> Option<(AccountId, Arc<Credentials>)> {
         let (id, account) = self.find_by_login_name(name)?;
-        let is_active = !self.is_locked(account) && account.profile.group.is_none();
+        let is_active = !self.is_account_or_tenant_suspended(account) && account.profile.group.is_none();
         is_active.then(|| (id, Arc::clone(&account.credentials)))
     }
 
@@ -262,16 +266,17 @@ impl DirectorySnapshot {
     /// The passwords of the account with this login name, only if the account or its tenant is suspended.
     pub fn suspended_login(&self, name: &str) -> Option<Arc<Credentials>> {
         let (_, account) = self.find_by_login_name(name)?;
-        self.is_locked(account).then(|| Arc::clone(&account.credentials))
+        self.is_account_or_tenant_suspended(account)
+            .then(|| Arc::clone(&account.credentials))
     }
 
     /// Whether an account is suspended, or its tenant is suspended or deleted.
     pub fn is_suspended(&self, account: AccountId) -> bool {
         let account = self.accounts.get(&account);
-        account.is_some_and(|account| self.is_locked(account))
+        account.is_some_and(|account| self.is_account_or_tenant_suspended(account))
     }
 
-    fn is_locked(&self, account: &DirectoryAccount) -> bool {
+    fn is_account_or_tenant_suspended(&self, account: &DirectoryAccount) -> bool {
         let plan = self.plan(account.tenant);
         account.suspended.is_some() || plan.is_some_and(|plan| !plan.status().allows_login())
     }
@@ -414,7 +419,8 @@ impl DirectorySnapshot {
         let (Some(account), Domain::Name(domain)) = (self.accounts.get(&id), address.domain()) else {
             return false;
         };
-        if self.own_domain(account.tenant, address).is_none() || self.tenant_of_mask(address).is_some() {
+        if self.domain_in_tenant(account.tenant, address).is_none() || self.tenant_of_mask(address).is_some()
+        {
             return false;
         }
 

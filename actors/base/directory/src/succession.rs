@@ -120,9 +120,9 @@ impl Handover {
             handover.remove_identities(&view, &snapshot, tenant, &address)?;
             if predecessor.is_some() {
                 handover.remove_from_aliases(&view, &snapshot, tenant, &address)?;
-                handover.note_forwardings(&view, &snapshot, tenant, &address)?;
+                handover.warn_of_forwardings(&view, &snapshot, tenant, &address)?;
             }
-            handover.note_remaining_aliases(&snapshot, &address);
+            handover.warn_of_remaining_aliases(&snapshot, &address);
             Ok::<_, Problem>(handover)
         });
         read.await
@@ -147,7 +147,7 @@ impl Handover {
                 && !snapshot.is_delivered_without_account(&address)
             {
                 self.remove_from_aliases(&view, &snapshot, tenant, &address)?;
-                self.note_forwardings(&view, &snapshot, tenant, &address)?;
+                self.warn_of_forwardings(&view, &snapshot, tenant, &address)?;
             }
             Ok::<_, Problem>(self)
         });
@@ -195,7 +195,7 @@ impl Handover {
 
 /// Builds the commands that remove a deleted account from aliases and catch-alls when it can no longer be restored, and logs the
 /// changes. Does blocking I/O.
-pub(crate) fn plan_expiry(
+pub(crate) fn plan_alias_removal_at_purge(
     view: &View,
     snapshot: &DirectorySnapshot,
     tenant: TenantId,
@@ -366,7 +366,7 @@ impl Handover {
 
     /// Adds a warning for the administrator about each account that forwards to this address. The forwarding stays, because its
     /// owner may have no other way to get their mail.
-    fn note_forwardings(
+    fn warn_of_forwardings(
         &mut self,
         view: &View,
         snapshot: &DirectorySnapshot,
@@ -394,7 +394,7 @@ impl Handover {
 
     /// Adds a warning for the administrator that names the aliases and groups which will still lead to an address. They are not
     /// removed, because they may have been set up for the address's new owner.
-    fn note_remaining_aliases(&mut self, snapshot: &DirectorySnapshot, address: &EmailAddress) {
+    fn warn_of_remaining_aliases(&mut self, snapshot: &DirectorySnapshot, address: &EmailAddress) {
         let mut remaining = snapshot.aliases_and_groups_leading_to(address);
         remaining.retain(|key| self.new_targets(key).is_none());
         remaining.sort_unstable();

@@ -105,12 +105,12 @@ pub async fn suppress(node: &Node, tenant: TenantId, address: &EmailAddress, rea
         until: Some(until),
         why: reason,
     };
-    if let Err(error) = save(node, tenant, address, &entry).await {
+    if let Err(error) = save_entry(node, tenant, address, &entry).await {
         tracing::warn!(target: "angarium::queue", %address, why = error.message, "cannot record a suppression");
     }
 }
 
-async fn save(
+async fn save_entry(
     node: &Node,
     tenant: TenantId,
     address: &EmailAddress,
@@ -213,7 +213,7 @@ impl Operation for SuppressionAdd {
         let option = option(context, tenant).await?;
         let before = suppression(context, tenant, &address).await;
         let undo = match before {
-            Some(before) => add_command_line(&address, &before, now) + &option,
+            Some(before) => command_line_to_recreate(&address, &before, now) + &option,
             None => format!("suppression delete {}{option}", argument(&address)),
         };
 
@@ -231,7 +231,7 @@ impl Operation for SuppressionAdd {
         let change = call.change(format!("refuse mail to {address}")).undone_by(undo);
         let work_context = context.clone();
         let work = async move {
-            save(&work_context, tenant, &address, &entry).await?;
+            save_entry(&work_context, tenant, &address, &entry).await?;
             Ok(Notes::default())
         };
         change.make(context, work).await
@@ -263,7 +263,7 @@ impl Operation for SuppressionDelete {
         let mut undo = String::new();
         for (tenant, _) in tenants {
             if let Some(entry) = suppression(context, tenant, &address).await {
-                undo = add_command_line(&address, &entry, now) + &option(context, tenant).await?;
+                undo = command_line_to_recreate(&address, &entry, now) + &option(context, tenant).await?;
                 found.push(tenant);
             }
         }
@@ -290,7 +290,7 @@ impl Operation for SuppressionDelete {
 }
 
 /// The command line that recreates a suppression entry for the rest of its time.
-fn add_command_line(address: &EmailAddress, entry: &Suppression, now: Timestamp) -> String {
+fn command_line_to_recreate(address: &EmailAddress, entry: &Suppression, now: Timestamp) -> String {
     let term = entry.until.map_or_else(String::new, |until| {
         let rest = Duration::from_secs(until.since(now).as_secs().max(1));
         format!(" --for {}", config::print_duration(rest))
@@ -317,7 +317,7 @@ mod tests {
         };
         let address = "a`id`@far.test".parse().unwrap();
         assert_eq!(
-            add_command_line(&address, &entry, Timestamp::EPOCH),
+            command_line_to_recreate(&address, &entry, Timestamp::EPOCH),
             "suppression add 'a`id`@far.test' --reason '550 $(id)'"
         );
         assert!(refusal(&address, &entry).contains("suppression delete 'a`id`@far.test'"));
@@ -343,7 +343,7 @@ mod tests {
             until: Some(Timestamp::from_secs(1)),
             why: Reason::default(),
         };
-        save(&fixture.node, DEFAULT_TENANT, &address, &ended)
+        save_entry(&fixture.node, DEFAULT_TENANT, &address, &ended)
             .await
             .unwrap();
         assert!(

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use crate::Directory;
 
 const END_SUSPENDED_SERVICE: &str = "end suspended sessions";
-const ACCOUNT_SERVICE: &str = "end connections of an account";
-const COUNT_SERVICE: &str = "count logged-in connections";
+const END_CONNECTIONS_SERVICE: &str = "end connections of an account";
+const COUNT_CONNECTIONS_SERVICE: &str = "count logged-in connections";
 const CATCH_UP_SERVICE: &str = "catch up with the directory";
 
 /// Timeout for another node to catch up with the directory and to tell its sessions to end.
@@ -41,7 +41,9 @@ pub enum Owner {
 pub async fn count_connections(context: &AdminContext, owner: Owner) -> usize {
     let directory = context.service::<Directory>();
     let here = directory.map_or(0, |directory| count_connections_here(directory, owner));
-    let elsewhere: Vec<usize> = context.ask_others(COUNT_SERVICE, &owner, COUNT_TIMEOUT).await;
+    let elsewhere: Vec<usize> = context
+        .ask_others(COUNT_CONNECTIONS_SERVICE, &owner, COUNT_TIMEOUT)
+        .await;
     elsewhere.into_iter().fold(here, usize::saturating_add)
 }
 
@@ -67,7 +69,7 @@ pub async fn end_sessions(context: &AdminContext, is_meant: &(dyn Fn(AccountId) 
 pub async fn end_connections(context: &AdminContext, account: AccountId) {
     end_those_of(context, &|other| other == account).await;
     context
-        .ask_others::<usize>(ACCOUNT_SERVICE, &account, ANSWER_TIMEOUT)
+        .ask_others::<usize>(END_CONNECTIONS_SERVICE, &account, ANSWER_TIMEOUT)
         .await;
 }
 
@@ -105,12 +107,12 @@ async fn end_connections_here(context: AdminContext, directory: Directory, accou
 pub fn serve(context: &AdminContext, directory: &Directory) {
     let own_context = context.clone();
     let own_directory = directory.clone();
-    context.serve(ACCOUNT_SERVICE, move |account| {
+    context.serve(END_CONNECTIONS_SERVICE, move |account| {
         end_connections_here(own_context.clone(), own_directory.clone(), account)
     });
 
     let own_directory = directory.clone();
-    context.serve(COUNT_SERVICE, move |owner| {
+    context.serve(COUNT_CONNECTIONS_SERVICE, move |owner| {
         ready(count_connections_here(&own_directory, owner))
     });
 

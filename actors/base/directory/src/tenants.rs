@@ -34,13 +34,15 @@ pub async fn prepare(context: &AdminContext) -> Result<(), Problem> {
     // Create the default tenant only if its database (shard) is up. If that database is down, the tenant exists already, and
     // changes of other tenants must not fail because of the outage.
     if context.store.is_available(DEFAULT_TENANT) {
-        create(context, Command::CreateTenant(tenant)).await?;
+        create_if_absent(context, Command::CreateTenant(tenant)).await?;
     }
-    create(context, Command::KeepDecoyKey(key)).await.map(drop)
+    create_if_absent(context, Command::KeepDecoyKey(key))
+        .await
+        .map(drop)
 }
 
 /// Commits a command that creates a record. Returns `false`, not an error, if the record exists already.
-pub(super) async fn create(context: &AdminContext, command: Command) -> Result<bool, Problem> {
+pub(super) async fn create_if_absent(context: &AdminContext, command: Command) -> Result<bool, Problem> {
     match commit(context, command).await {
         Ok(_) => Ok(true),
         Err(ProposeError::Rejected(Rejected::Exists(_))) => Ok(false),
@@ -74,12 +76,12 @@ pub async fn find(context: &AdminContext, name: &str) -> Result<FoundTenant, Pro
                 Some((id, tenant)) => read_with_state(&view, id, tenant)?,
                 None => None,
             };
-            tenant.ok_or_else(|| unknown_tenant(&name))
+            tenant.ok_or_else(|| unknown_tenant_error(&name))
         })
         .await
 }
 
-fn unknown_tenant(name: &str) -> Problem {
+fn unknown_tenant_error(name: &str) -> Problem {
     Problem::not_found(format!("there is no tenant {name:?}"))
 }
 
@@ -93,7 +95,7 @@ pub fn listed(view: &View, only: Option<&str>) -> Result<Vec<(TenantId, Option<S
     // directly.
     let tenants = directory::tenants(view);
     if let (Err(store::engine::StoreError::Unavailable(_)), Some(name)) = (&tenants, only) {
-        let (id, tenant) = directory::find_tenant(view, name)?.ok_or_else(|| unknown_tenant(name))?;
+        let (id, tenant) = directory::find_tenant(view, name)?.ok_or_else(|| unknown_tenant_error(name))?;
         return Ok(vec![(id, Some(tenant.name))]);
     }
 
@@ -106,7 +108,7 @@ pub fn listed(view: &View, only: Option<&str>) -> Result<Vec<(TenantId, Option<S
         .map(|(id, tenant)| (id, has_several.then_some(tenant.name)))
         .collect();
     match only {
-        Some(name) if wanted.is_empty() => Err(unknown_tenant(name)),
+        Some(name) if wanted.is_empty() => Err(unknown_tenant_error(name)),
         _ => Ok(wanted),
     }
 }

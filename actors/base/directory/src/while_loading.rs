@@ -9,7 +9,9 @@ use operation_schema::Problem;
 use runtime::status::DirectoryProgress;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{Directory, DirectorySnapshot, Resolution, snapshot::incomplete::Certainty, still_loading};
+use crate::{
+    Directory, DirectorySnapshot, Resolution, snapshot::incomplete::RecordAvailability, still_loading,
+};
 
 /// Timeout of a request that waits for the directory to load. It is below one minute, after which most proxies give up.
 pub const LOADING_LIMIT: Duration = Duration::from_secs(50);
@@ -31,7 +33,10 @@ impl Directory {
             return Ok(());
         }
         let address = address.clone();
-        Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_address(&address))).await
+        Box::pin(
+            self.load_missing_records(move |snapshot| snapshot.record_availability_for_address(&address)),
+        )
+        .await
     }
 
     /// Loads the records that an address needs, and then finds where its mail goes. A failed lookup gives
@@ -55,7 +60,8 @@ impl Directory {
             return Ok(());
         }
         let name = name.to_owned();
-        Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_login(&name))).await
+        Box::pin(self.load_missing_records(move |snapshot| snapshot.record_availability_for_login(&name)))
+            .await
     }
 
     /// Replaces an additional login name by the address of its account, and returns any other name unchanged. Each login does this
@@ -82,7 +88,12 @@ impl Directory {
         if self.snapshot.load().is_complete() {
             return Ok(());
         }
-        Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_account(tenant, account))).await
+        Box::pin(
+            self.load_missing_records(move |snapshot| {
+                snapshot.record_availability_for_account(tenant, account)
+            }),
+        )
+        .await
     }
 
     /// Re-reads a token or web session, if the snapshot may lack changes of its tenant.
@@ -90,19 +101,20 @@ impl Directory {
     /// # Errors
     /// Fails with a temporary error if the store cannot be read.
     pub async fn look_up_credential(&self, id: String) -> Result<(), Problem> {
-        Box::pin(self.look_up(move |snapshot| snapshot.certainty_of_credential(&id))).await
+        Box::pin(self.load_missing_records(move |snapshot| snapshot.record_availability_for_credential(&id)))
+            .await
     }
 
     /// Reads missing records into the snapshot until `question` reports that the snapshot has all records that it needs. Every
     /// failure, including the timeout, becomes [`still_loading`].
-    async fn look_up(
+    async fn load_missing_records(
         &self,
-        question: impl Fn(&DirectorySnapshot) -> Certainty + Send + 'static,
+        question: impl Fn(&DirectorySnapshot) -> RecordAvailability + Send + 'static,
     ) -> Result<(), Problem> {
         let tenant = match question(&self.snapshot()) {
-            Certainty::Certain => return Ok(()),
-            Certainty::NeedsWholeTenant => return Err(still_loading()),
-            Certainty::Needs(tenant, _) => tenant,
+            RecordAvailability::Loaded => return Ok(()),
+            RecordAvailability::NeedsWholeTenant => return Err(still_loading()),
+            RecordAvailability::Needs(tenant, _) => tenant,
         };
         let keeper = self.writer.lock().upgrade().ok_or_else(still_loading)?;
         let (node, _) = &*keeper;
@@ -114,15 +126,15 @@ impl Directory {
             let _permit = self.loader.lookups.acquire().await;
             let edited = self.edit(node, move |_, store, snapshot| {
                 let view = store.snapshot();
-                while let Certainty::Needs(tenant, lookup) = question(snapshot) {
-                    snapshot.look_up(&view, tenant, lookup)?;
+                while let RecordAvailability::Needs(tenant, lookup) = question(snapshot) {
+                    snapshot.load_on_demand(&view, tenant, lookup)?;
                 }
                 Ok::<_, Problem>(question(snapshot))
             });
             edited.await
         };
         match timeout(LOOKUP_TIMEOUT, lookups).await {
-            Ok(Ok(Ok(Certainty::Certain))) => Ok(()),
+            Ok(Ok(Ok(RecordAvailability::Loaded))) => Ok(()),
             _ => Err(still_loading()),
         }
     }
@@ -217,10 +229,10 @@ impl Directory {
     /// The callback through which the command `status` shows how much of the directory is loaded.
     pub fn progress_service(&self) -> DirectoryProgress {
         let directory = self.clone();
-        DirectoryProgress(Box::new(move || directory.progress()))
+        DirectoryProgress(Box::new(move || directory.describe_loading_progress()))
     }
 
-    fn progress(&self) -> Option<String> {
+    fn describe_loading_progress(&self) -> Option<String> {
         let is_loading = self.is_loading();
         let snapshot = self.snapshot();
         if snapshot.is_complete() {

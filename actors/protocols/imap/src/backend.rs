@@ -127,7 +127,7 @@ impl StoreBackend {
         self.user.ok_or(ImapError::NoSuchMailbox)
     }
 
-    fn key(&self, mailbox: MailboxRef) -> Result<MailboxKey> {
+    fn mailbox_key(&self, mailbox: MailboxRef) -> Result<MailboxKey> {
         Ok(MailboxKey::new(self.user()?.0, mailbox.owner, mailbox.id))
     }
 
@@ -166,7 +166,7 @@ impl StoreBackend {
                 })
             }
             ListChange::Delete(info) => Command::DeleteMailbox(DeleteMailbox {
-                mailbox: self.key(info.mailbox)?,
+                mailbox: self.mailbox_key(info.mailbox)?,
                 name: info.name,
             }),
             ListChange::Rename { owner, from, to } => {
@@ -186,7 +186,7 @@ impl StoreBackend {
                 remove,
                 add,
             } => Command::SetAcl(SetAcl {
-                mailbox: self.key(mailbox)?,
+                mailbox: self.mailbox_key(mailbox)?,
                 grantee,
                 remove,
                 add,
@@ -376,11 +376,11 @@ impl Backend for StoreBackend {
     }
 
     fn acl(&self, mailbox: MailboxRef) -> Result<Vec<(AccountId, Rights)>> {
-        mailbox::acl(&self.snapshot(), self.key(mailbox)?).map_err(unavailable)
+        mailbox::acl(&self.snapshot(), self.mailbox_key(mailbox)?).map_err(unavailable)
     }
 
     fn rights(&self, mailbox: MailboxRef, user: AccountId) -> Result<Rights> {
-        mailbox::rights(&self.snapshot(), self.key(mailbox)?, user).map_err(unavailable)
+        mailbox::rights(&self.snapshot(), self.mailbox_key(mailbox)?, user).map_err(unavailable)
     }
 
     fn is_restricted(&self) -> bool {
@@ -447,7 +447,7 @@ impl Backend for StoreBackend {
         Box::pin(async move {
             let command = self.build_store_command(change)?;
             let _reserved = match &command {
-                Command::SetMetadata(set) => Some(metadata::reserve(&self.parts.node, set).await?),
+                Command::SetMetadata(set) => Some(metadata::reserve_quota(&self.parts.node, set).await?),
                 _ => None,
             };
             self.commits.commit(command, 0).await.map(drop)
@@ -463,7 +463,7 @@ impl Backend for StoreBackend {
         }
         Ok(views::counters(&or_no_such_mailbox(mailbox::state(
             &self.snapshot(),
-            self.key(mailbox)?,
+            self.mailbox_key(mailbox)?,
         ))?))
     }
 
@@ -473,7 +473,7 @@ impl Backend for StoreBackend {
         }
 
         let Parts { views, node, .. } = &*self.parts;
-        let key = self.key(mailbox)?;
+        let key = self.mailbox_key(mailbox)?;
         let view = or_no_such_mailbox(views.view_with(&node.store, key, &mut self.own_view.lock()))?;
         match self.user_with_personal_seen_flags(mailbox) {
             Some(reader) => self.own_seen.lock().view(&node.store, key, reader, view),
@@ -485,7 +485,8 @@ impl Backend for StoreBackend {
         if is_empty_inbox(mailbox) {
             return Ok(Some(NumberSet::default()));
         }
-        views::vanished_since(&self.snapshot(), self.key(mailbox)?, ModSeq::new(modseq)).map_err(unavailable)
+        views::vanished_since(&self.snapshot(), self.mailbox_key(mailbox)?, ModSeq::new(modseq))
+            .map_err(unavailable)
     }
 
     fn recent(&self, mailbox: MailboxRef, claimed: u32) -> Result<u32> {
@@ -494,7 +495,7 @@ impl Backend for StoreBackend {
         }
 
         let node = &self.parts.node;
-        let mailbox = self.key(mailbox)?;
+        let mailbox = self.mailbox_key(mailbox)?;
         let stored = mailbox::recent_mark(&self.snapshot(), mailbox).map_err(unavailable)?;
         let mark = self.parts.views.claim_recent(mailbox, claimed).max(stored.get());
         if claimed > mark {
@@ -525,7 +526,7 @@ impl Backend for StoreBackend {
         self.watch.set(accounts);
 
         let stored = selected.filter(|mailbox| !is_empty_inbox(*mailbox));
-        let key = stored.and_then(|mailbox| self.key(mailbox).ok());
+        let key = stored.and_then(|mailbox| self.mailbox_key(mailbox).ok());
         if key != self.subscription.as_ref().map(Subscription::key) {
             let Parts { views, watchers, .. } = &*self.parts;
             self.subscription = key.map(|key| views.subscribe(key, self.waker.clone(), watchers));
@@ -564,21 +565,21 @@ impl Backend for StoreBackend {
         count: u32,
         replaced: Option<(MailboxRef, u32)>,
     ) -> Pending<'_, Result<(u32, u32)>> {
-        let replaced = replaced.map(|(mailbox, uid)| Ok((self.key(mailbox)?, Uid::new(uid))));
+        let replaced = replaced.map(|(mailbox, uid)| Ok((self.mailbox_key(mailbox)?, Uid::new(uid))));
         Box::pin(async move {
-            let key = self.key(to)?;
+            let key = self.mailbox_key(to)?;
 
             // Look for the message's thread only if this login may read the whole account, because that search covers all its
             // mailboxes.
             if key.account == self.user()?.1 && self.access.reads_all_folders() {
-                self.commits.join_thread(key).await;
+                self.commits.assign_upload_to_thread(key).await;
             }
 
             let replaced = replaced.transpose()?;
             if !self.access.is_unrestricted() {
-                Box::pin(self.commits.record_restricted(key)).await?;
+                Box::pin(self.commits.record_restricted_uploads(key)).await?;
                 if let Some((from, uid)) = replaced {
-                    Box::pin(self.commits.record_deletions(from, vec![uid])).await?;
+                    Box::pin(self.commits.record_restricted_deletions(from, vec![uid])).await?;
                 }
             }
             self.commits.append(key, count, replaced, &self.access).await
@@ -591,8 +592,8 @@ impl Backend for StoreBackend {
                 return Ok(CopiedUids::default());
             }
             let copy = CopyMessages {
-                from: self.key(request.from)?,
-                to: self.key(request.to)?,
+                from: self.mailbox_key(request.from)?,
+                to: self.mailbox_key(request.to)?,
                 uids: Vec::new(),
                 remove: request.is_move,
                 rights: request.rights,
@@ -625,7 +626,7 @@ impl Backend for StoreBackend {
                 return Ok(NumberSet::default());
             }
 
-            let key = self.key(mailbox)?;
+            let key = self.mailbox_key(mailbox)?;
             let action = MailAction::of_flags(&change);
             let steps = if self.access.is_unrestricted() {
                 vec![(uids.clone(), change)]
@@ -665,10 +666,10 @@ impl Backend for StoreBackend {
                 return Ok(());
             }
 
-            let key = self.key(mailbox)?;
+            let key = self.mailbox_key(mailbox)?;
             if !self.access.is_unrestricted() {
                 let deleted = Vec::from_iter(uids.iter().map(Uid::new));
-                Box::pin(self.commits.record_deletions(key, deleted)).await?;
+                Box::pin(self.commits.record_restricted_deletions(key, deleted)).await?;
             }
             self.commits.expunge(key, uids, true).await
         })

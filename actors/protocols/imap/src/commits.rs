@@ -35,7 +35,7 @@ const MAX_MESSAGES_WITHOUT_READ_AHEAD: usize = 4;
 /// The ids of the store commands that the session has submitted while handling its current input. This list belongs to the connection,
 /// so it survives a crash of the session actor.
 #[derive(Clone, Default)]
-pub(crate) struct TurnJournal(Arc<Mutex<ProposedCommands>>);
+pub(crate) struct CommandJournal(Arc<Mutex<ProposedCommands>>);
 
 #[derive(Default)]
 struct ProposedCommands {
@@ -50,17 +50,17 @@ struct ProposedCommands {
     job: Option<Arc<BulkJob>>,
 }
 
-impl TurnJournal {
+impl CommandJournal {
     fn lock(&self) -> MutexGuard<'_, ProposedCommands> {
         self.0.lock()
     }
 }
 
-/// Proposes an IMAP session's changes to the store. The id of each store command is recorded in the [`TurnJournal`], so that its
+/// Proposes an IMAP session's changes to the store. The id of each store command is recorded in the [`CommandJournal`], so that its
 /// outcome can be looked up after a crash of the session.
 pub(crate) struct Commits {
     node: Node,
-    journal: TurnJournal,
+    journal: CommandJournal,
     generation: u32,
     /// The ids of the store commands that the session had proposed just before it crashed. Set only while the restarted session
     /// handles the interrupted input again.
@@ -70,7 +70,7 @@ pub(crate) struct Commits {
 }
 
 impl Commits {
-    pub(crate) fn new(node: Node, journal: TurnJournal, has_crashed: bool) -> Self {
+    pub(crate) fn new(node: Node, journal: CommandJournal, has_crashed: bool) -> Self {
         let mut proposed = journal.lock();
         proposed.generation += 1;
         let generation = proposed.generation;
@@ -190,7 +190,7 @@ impl Commits {
 
     /// Assigns the uploaded message to the thread of related messages in the account. This is skipped if several messages were uploaded
     /// at once, which suggests a migration that must not be slowed down.
-    pub(crate) async fn join_thread(&mut self, key: MailboxKey) {
+    pub(crate) async fn assign_upload_to_thread(&mut self, key: MailboxKey) {
         self.finish_upload();
         if let [message] = &mut *self.uploaded {
             mailbox::thread::join(&self.node, key, message).await;
@@ -198,22 +198,26 @@ impl Commits {
     }
 
     /// Records in the store that the uploaded messages come from a login with a restricted credential. This write is safe to
-    /// repeat after a crash, so it is not entered in the [`TurnJournal`].
-    pub(crate) async fn record_restricted(&mut self, key: MailboxKey) -> Result<()> {
+    /// repeat after a crash, so it is not entered in the [`CommandJournal`].
+    pub(crate) async fn record_restricted_uploads(&mut self, key: MailboxKey) -> Result<()> {
         self.finish_upload();
         let recorded = restricted::record(&self.node, key, &self.uploaded).await;
         recorded.map_err(commit_error)
     }
 
     /// Records in the store that a login with a restricted credential deletes these messages. This write is safe to repeat after
-    /// a crash, so it is not entered in the [`TurnJournal`].
-    pub(crate) async fn record_deletions(&mut self, mailbox: MailboxKey, uids: Vec<Uid>) -> Result<()> {
+    /// a crash, so it is not entered in the [`CommandJournal`].
+    pub(crate) async fn record_restricted_deletions(
+        &mut self,
+        mailbox: MailboxKey,
+        uids: Vec<Uid>,
+    ) -> Result<()> {
         let expunge = Expunge {
             mailbox,
             uids,
             only_deleted: false,
         };
-        let recorded = restricted::record_deletions(&self.node, &expunge).await;
+        let recorded = restricted::record_restricted_deletions(&self.node, &expunge).await;
         recorded.map_err(commit_error)
     }
 
@@ -293,7 +297,7 @@ impl Commits {
             .get_or_insert_with(|| uids.clone())
             .clone();
         if uids.iter().nth(MAX_COPIED).is_some()
-            && let Some(job) = self.bulk_job()?
+            && let Some(job) = self.begin_or_resume_bulk_job()?
         {
             let uids = uids.iter().map(Uid::new).collect();
             return Box::pin(self.copy_or_move_in_batches(&job, CopyMessages { uids, ..copy })).await;
@@ -318,7 +322,7 @@ impl Commits {
         uids: &NumberSet,
         copied: &mut CopiedUids,
     ) -> Result<()> {
-        for (count, uids) in batches(uids, MAX_COPIED) {
+        for (count, uids) in split_into_batches(uids, MAX_COPIED) {
             // A move is allowed even without free space or quota, because clients delete mail by moving it to Trash.
             if !copy.remove {
                 self.require_space()?;
@@ -356,7 +360,7 @@ impl Commits {
         uids: &NumberSet,
     ) -> Result<NumberSet> {
         let mut modified = Vec::new();
-        for (count, uids) in batches(uids, MAX_FLAGGED) {
+        for (count, uids) in split_into_batches(uids, MAX_FLAGGED) {
             let command = ChangeFlags {
                 uids,
                 ..change.clone()
@@ -375,7 +379,7 @@ impl Commits {
         uids: &NumberSet,
         only_deleted: bool,
     ) -> Result<()> {
-        for (count, uids) in batches(uids, MAX_EXPUNGED) {
+        for (count, uids) in split_into_batches(uids, MAX_EXPUNGED) {
             let expunge = Expunge {
                 mailbox,
                 uids,
@@ -401,7 +405,7 @@ fn add_copies(copied: &mut CopiedUids, outcome: Outcome) -> Result<()> {
 }
 
 /// Splits the UIDs into batches of at most `size`, and returns each batch with its length.
-fn batches(uids: &NumberSet, size: usize) -> Vec<(usize, Vec<Uid>)> {
+fn split_into_batches(uids: &NumberSet, size: usize) -> Vec<(usize, Vec<Uid>)> {
     let uids: Vec<Uid> = uids.iter().map(Uid::new).collect();
     uids.chunks(size)
         .map(|batch| (batch.len(), batch.to_vec()))

@@ -33,7 +33,7 @@ use supervision::{ActorError, Inspection};
 pub use self::backend::Parts;
 use self::{
     backend::StoreBackend,
-    commits::{Commits, TurnJournal},
+    commits::{CommandJournal, Commits},
 };
 pub use mailbox::{
     content::TenantMessages,
@@ -63,7 +63,7 @@ pub fn settings(config: &Config, listener: &Listener, security: &Security) -> Se
 #[derive(Clone)]
 struct Checkpoint {
     server: Arc<ImapServer>,
-    journal: TurnJournal,
+    journal: CommandJournal,
 }
 
 impl connection::Checkpoint for Checkpoint {
@@ -117,7 +117,7 @@ impl Session for ImapSession {
                 .for_client(connection.peer.ip(), &parts.logins.directory);
             Checkpoint {
                 server: Arc::new(ImapServer::new(settings, parts.node.clock.tick())),
-                journal: TurnJournal::default(),
+                journal: CommandJournal::default(),
             }
         });
 

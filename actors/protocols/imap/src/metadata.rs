@@ -17,7 +17,7 @@ const QUOTA_MIB: usize = 8;
 
 /// Checks that a change fits into the account's metadata quota. The returned lock keeps other changes from taking that room until
 /// it is dropped. Blocks on store reads.
-pub(crate) async fn reserve(node: &Node, set: &SetMetadata) -> Result<NamedLock> {
+pub(crate) async fn reserve_quota(node: &Node, set: &SetMetadata) -> Result<NamedLock> {
     let name = format!("metadata {}", set.account);
     let lock = node.lock(&name).await.map_err(unavailable)?;
 

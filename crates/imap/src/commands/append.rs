@@ -20,12 +20,12 @@ use crate::{
     parser::Parser,
     reader::Literal,
     repair::MessageRepair,
-    session::{Appending, Expecting},
+    session::{AppendInProgress, ExpectedLine},
     string::{put, untagged},
 };
 
 /// The most CATENATE URLs in one command.
-const MAX_URLS: u32 = 256;
+const MAX_CATENATE_URLS: u32 = 256;
 
 /// The next element that the parser of APPEND expects.
 enum NextAppendElement {
@@ -53,7 +53,7 @@ pub(crate) fn arguments_after_mailbox(text: &[u8]) -> Option<&[u8]> {
 }
 
 /// Whether the literal that is announced at the end of these arguments is a URL.
-pub(crate) fn ends_before_url(arguments: &[u8]) -> bool {
+pub(crate) fn is_announced_literal_a_url(arguments: &[u8]) -> bool {
     let mut words = arguments.rsplit(|byte| matches!(byte, b' ' | b'('));
     let before_literal = words.next().and_then(|_| words.find(|word| !word.is_empty()));
     before_literal.is_some_and(|word| word.eq_ignore_ascii_case(b"URL"))
@@ -61,7 +61,7 @@ pub(crate) fn ends_before_url(arguments: &[u8]) -> bool {
 
 pub(super) async fn append(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     cx.session.require_authenticated()?;
-    begin(cx, args, None).await
+    begin_append(cx, args, None).await
 }
 
 pub(super) async fn replace(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
@@ -80,10 +80,10 @@ pub(super) async fn replace(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) 
     // If REPLACE is being run again after a crash of the session, its first attempt may already have removed the message. So
     // trust the client's UID even if the mailbox no longer has it.
     let uid = uid.or(number.filter(|_| cx.by_uid && cx.session.has_crashed));
-    begin(cx, args, Some((mailbox, uid.ok_or(no("no such message"))?))).await
+    begin_append(cx, args, Some((mailbox, uid.ok_or(no("no such message"))?))).await
 }
 
-async fn begin(
+async fn begin_append(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
     replaced: Option<(MailboxRef, u32)>,
@@ -93,7 +93,7 @@ async fn begin(
         .namespace()?
         .find(&name, Rights::INSERT)
         .map_err(ImapError::suggest_create)?;
-    let appending = Appending {
+    let appending = AppendInProgress {
         to: to.info.mailbox,
         rights: to.rights,
         replaced,
@@ -111,21 +111,21 @@ async fn begin(
 }
 
 /// Passes the next received bytes of an APPEND literal to the backend. A failure is remembered, and reported after the literal.
-pub(crate) async fn receive(cx: &mut CommandContext<'_>, bytes: &[u8]) {
-    let Expecting::RestOfAppend(mut appending) = std::mem::take(&mut cx.session.expecting) else {
+pub(crate) async fn receive_literal_bytes(cx: &mut CommandContext<'_>, bytes: &[u8]) {
+    let ExpectedLine::RestOfAppend(mut appending) = std::mem::take(&mut cx.session.expecting) else {
         return;
     };
     if appending.failure.is_none() {
-        appending.failure = upload(cx, &appending, Some(bytes)).await.err();
+        appending.failure = repair_and_upload(cx, &appending, Some(bytes)).await.err();
     }
-    cx.session.expecting = Expecting::RestOfAppend(appending);
+    cx.session.expecting = ExpectedLine::RestOfAppend(appending);
 }
 
 /// Handles the rest of an APPEND line after a literal: another CATENATE part, another message, or the end of the command.
-pub(crate) async fn after_literal(
+pub(crate) async fn continue_after_literal(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
-    appending: Box<Appending>,
+    appending: Box<AppendInProgress>,
 ) -> Completion {
     if let Some(error) = appending.failure {
         return Err(error);
@@ -140,23 +140,23 @@ pub(crate) async fn after_literal(
 async fn run_to_next_literal(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
-    mut appending: Box<Appending>,
+    mut appending: Box<AppendInProgress>,
     mut next: NextAppendElement,
 ) -> Completion {
     loop {
         next = match next {
             NextAppendElement::Message => begin_message(cx, args, &mut appending)?,
-            NextAppendElement::Part => catenate(cx, args, &mut appending).await?,
+            NextAppendElement::Part => handle_catenate_part(cx, args, &mut appending).await?,
             NextAppendElement::AfterPart if appending.is_catenated && !args.accept(")") => {
                 args.space()?;
                 NextAppendElement::Part
             }
             NextAppendElement::AfterPart => end_message(cx, args, &appending).await?,
             NextAppendElement::Literal => {
-                cx.session.expecting = Expecting::RestOfAppend(appending);
+                cx.session.expecting = ExpectedLine::RestOfAppend(appending);
                 return COMPLETED;
             }
-            NextAppendElement::End => return commit(cx, &appending).await,
+            NextAppendElement::End => return commit_uploaded_messages(cx, &appending).await,
         };
     }
 }
@@ -164,7 +164,7 @@ async fn run_to_next_literal(
 fn begin_message(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
-    appending: &mut Appending,
+    appending: &mut AppendInProgress,
 ) -> Result<NextAppendElement> {
     let flags = if args.is_at(" (") {
         flags::parse(args.space()?)?
@@ -204,7 +204,7 @@ fn begin_message(
 fn parse_literal_announcement(
     cx: &CommandContext<'_>,
     args: &mut Parser<'_>,
-    appending: &mut Appending,
+    appending: &mut AppendInProgress,
 ) -> Result<Literal> {
     appending.is_utf8 = args.accept("UTF8 (");
     appending.is_binary = args.accept("~");
@@ -224,11 +224,11 @@ fn request_literal(cx: &mut CommandContext<'_>, literal: Literal) -> NextAppendE
     if literal.is_synchronizing {
         put!(cx.out, "+ ready\r\n");
     }
-    cx.session.reader.stream(literal.size);
+    cx.session.reader.stream_literal(literal.size);
     NextAppendElement::Literal
 }
 
-fn add_to_message_size(cx: &CommandContext<'_>, appending: &mut Appending, size: u64) -> Result<()> {
+fn add_to_message_size(cx: &CommandContext<'_>, appending: &mut AppendInProgress, size: u64) -> Result<()> {
     appending.size = appending.size.saturating_add(size);
     if appending.size > cx.session.settings.max_message {
         return Err(no("[TOOBIG] the message is too large"));
@@ -237,10 +237,10 @@ fn add_to_message_size(cx: &CommandContext<'_>, appending: &mut Appending, size:
 }
 
 /// Handles one part of CATENATE.
-async fn catenate(
+async fn handle_catenate_part(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
-    appending: &mut Appending,
+    appending: &mut AppendInProgress,
 ) -> Result<NextAppendElement> {
     if args.accept("TEXT ") || args.is_at("UTF8 (") {
         let literal = parse_literal_announcement(cx, args, appending)?;
@@ -262,22 +262,26 @@ async fn catenate(
     add_to_message_size(cx, appending, source.size())?;
     appending.urls += 1;
     appending.copied += source.size();
-    if appending.urls > MAX_URLS || appending.copied > cx.session.settings.max_message {
+    if appending.urls > MAX_CATENATE_URLS || appending.copied > cx.session.settings.max_message {
         return Err(no(format!(
-            "[LIMIT] a command has at most {MAX_URLS} URLs, which name at most APPENDLIMIT bytes"
+            "[LIMIT] a command has at most {MAX_CATENATE_URLS} URLs, which name at most APPENDLIMIT bytes"
         )));
     }
 
     appending.is_binary = false;
     while let Some(bytes) = source.read(cx.backend)? {
-        upload(cx, appending, Some(&bytes)).await?;
+        repair_and_upload(cx, appending, Some(&bytes)).await?;
     }
     Ok(NextAppendElement::AfterPart)
 }
 
 /// Repairs the line ends in the next bytes of the message, and passes those bytes to the backend. `None` marks the end of the
 /// message.
-async fn upload(cx: &mut CommandContext<'_>, appending: &Appending, bytes: Option<&[u8]>) -> Result<()> {
+async fn repair_and_upload(
+    cx: &mut CommandContext<'_>,
+    appending: &AppendInProgress,
+    bytes: Option<&[u8]>,
+) -> Result<()> {
     // After a crash, the session is given these bytes a second time. Skip them, because the filter that repairs line ends has already
     // seen them. The message was either committed or lost by then, and the backend knows which.
     if cx.session.has_crashed {
@@ -309,12 +313,12 @@ async fn upload(cx: &mut CommandContext<'_>, appending: &Appending, bytes: Optio
 async fn end_message(
     cx: &mut CommandContext<'_>,
     args: &Parser<'_>,
-    appending: &Appending,
+    appending: &AppendInProgress,
 ) -> Result<NextAppendElement> {
     if appending.size == 0 && !cx.session.has_crashed {
         return Err(no("the message is empty"));
     }
-    upload(cx, appending, None).await?;
+    repair_and_upload(cx, appending, None).await?;
 
     if args.end().is_err() && appending.replaced.is_none() {
         return Ok(NextAppendElement::Message);
@@ -323,8 +327,8 @@ async fn end_message(
     Ok(NextAppendElement::End)
 }
 
-async fn commit(cx: &mut CommandContext<'_>, appending: &Appending) -> Completion {
-    let Appending {
+async fn commit_uploaded_messages(cx: &mut CommandContext<'_>, appending: &AppendInProgress) -> Completion {
+    let AppendInProgress {
         to,
         replaced,
         messages,

@@ -10,7 +10,7 @@ use crate::{
     context::{COMPLETED, CommandContext, Completion},
     failure::{ImapError, bad, no},
     parser::Parser,
-    session::Expecting,
+    session::ExpectedLine,
     string::put,
 };
 
@@ -46,7 +46,7 @@ pub(super) async fn authenticate(cx: &mut CommandContext<'_>, args: &mut Parser<
 }
 
 /// Handles the client's response to a SASL challenge.
-pub(crate) async fn respond(cx: &mut CommandContext<'_>, line: &[u8]) -> Completion {
+pub(crate) async fn handle_sasl_response(cx: &mut CommandContext<'_>, line: &[u8]) -> Completion {
     if cx.session.has_crashed {
         return Err(ImapError::Crashed);
     }
@@ -58,12 +58,12 @@ async fn run_login_step(cx: &mut CommandContext<'_>, request: LoginRequest) -> C
     match cx.backend.log_in(request).await {
         LoginStep::Challenge(challenge) => {
             put!(cx.out, "+ ", lines::encode_challenge(&challenge), "\r\n");
-            cx.session.expecting = Expecting::SaslResponse;
+            cx.session.expecting = ExpectedLine::SaslResponse;
             COMPLETED
         }
         LoginStep::Accepted(login) => {
             cx.session.user = Some(login.account);
-            Ok(format!("[{}] logged in", capability::list(cx.session)).into())
+            Ok(format!("[{}] logged in", capability::format_capabilities(cx.session)).into())
         }
         LoginStep::Denied(LoginDenial::Temporary) => {
             Err(no("[UNAVAILABLE] cannot log in now, try again later"))

@@ -18,12 +18,12 @@ const EXTENSIONS: &str = "IMAP4rev1 IMAP4rev2 ACL BINARY CATENATE CHILDREN COMPR
 pub(super) fn capability(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     args.end()?;
 
-    untagged!(cx.out, "{}", list(cx.session));
+    untagged!(cx.out, "{}", format_capabilities(cx.session));
     COMPLETED
 }
 
 /// The word `CAPABILITY`, followed by the capabilities in the session's current state.
-pub(crate) fn list(session: &ImapServer) -> String {
+pub(crate) fn format_capabilities(session: &ImapServer) -> String {
     let settings = &session.settings;
 
     // Only logged-in users may send large literals without waiting for a continuation request (LITERAL+). A server must not offer

@@ -11,7 +11,7 @@ use crate::{
 pub(super) fn noop(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     args.end()?;
 
-    notify::report(cx);
+    notify::report_other_mailboxes(cx);
     COMPLETED
 }
 

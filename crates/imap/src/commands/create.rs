@@ -55,7 +55,7 @@ pub(super) struct NewName {
 impl NewName {
     /// Checks that the name is valid and that the user may create it, and finds its missing parents.
     pub(super) fn check(namespace: Namespace<'_>, given: &str) -> Result<Self> {
-        let (owner, name) = match namespace.locate(given) {
+        let (owner, name) = match namespace.split_owner_and_name(given) {
             Err(ImapError::NoSuchMailbox) => return Err(no("[NOPERM] permission denied")),
             located => located?,
         };
@@ -103,7 +103,7 @@ impl NewName {
         special_use: Option<SpecialUse>,
     ) -> Result<MailboxRef> {
         cx.backend
-            .change(self.create_change(&self.name, special_use))
+            .change(self.build_create_change(&self.name, special_use))
             .await?;
         self.create_parents(cx).await;
         Ok(cx.backend.find(self.owner, &self.name)?.mailbox)
@@ -112,11 +112,11 @@ impl NewName {
     /// Creates the missing parents. A failure does not fail the command: that parent is then listed as `\Noselect`.
     pub(super) async fn create_parents(&self, cx: &mut CommandContext<'_>) {
         for name in &self.missing {
-            drop(cx.backend.change(self.create_change(name, None)).await);
+            drop(cx.backend.change(self.build_create_change(name, None)).await);
         }
     }
 
-    fn create_change(&self, name: &MailboxName, special_use: Option<SpecialUse>) -> ListChange {
+    fn build_create_change(&self, name: &MailboxName, special_use: Option<SpecialUse>) -> ListChange {
         ListChange::Create {
             owner: self.owner,
             name: name.clone(),

@@ -41,7 +41,7 @@ pub(super) async fn fetch(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) ->
     // Find the messages that the command names, and narrow them by its modifiers.
     let mut view = cx.selected_view()?;
     if cx.by_uid {
-        cx.report_new(&view)?;
+        cx.report_new_messages(&view)?;
     }
     let named = if cx.by_uid {
         cx.session.require_selected()?.resolve(&set, true)
@@ -51,7 +51,7 @@ pub(super) async fn fetch(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) ->
     let mut uids = view.uids().intersection(&named);
     let has_expunged = !cx.by_uid && uids.len() < named.len();
     if let Some(partial) = partial {
-        uids = partial.of(&uids);
+        uids = partial.select_page(&uids);
     }
     if let Some(modseq) = changed_since {
         uids = uids.intersection(&view.changed_since(modseq).map(|row| row.uid).collect());
@@ -79,14 +79,17 @@ pub(super) async fn fetch(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) ->
                 return Err(error);
             }
             view = cx.selected_view()?;
-            items.extend(cx.flag_items(false));
+            items.extend(cx.flag_report_items(false));
         }
     }
 
     // Remember which messages' flags these FETCH replies report, so that the flags are not reported again at the end of the
     // command.
-    let reports_flags = cx.flag_items(false).iter().all(|item| items.contains(item));
-    let replies = cx.fetch_replies(&view, uids, FetchItem::ordered(items))?;
+    let reports_flags = cx
+        .flag_report_items(false)
+        .iter()
+        .all(|item| items.contains(item));
+    let replies = cx.fetch_replies(&view, uids, FetchItem::sort_and_deduplicate(items))?;
     cx.session.require_selected()?.known_flags = if reports_flags {
         Some((Arc::clone(&replies.uids), view.counters.modseq))
     } else {

@@ -4,7 +4,7 @@
 use crate::{
     context::{COMPLETED, CommandContext, Completion},
     parser::Parser,
-    session::{Expecting, QueuedReply},
+    session::{ExpectedLine, QueuedReply},
     string::put,
 };
 
@@ -13,7 +13,7 @@ pub(super) fn idle(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comple
     args.end()?;
 
     put!(cx.out, "+ idling\r\n");
-    cx.session.expecting = Expecting::Done;
+    cx.session.expecting = ExpectedLine::Done;
     if cx.session.selected.is_some() {
         cx.session
             .replies
@@ -22,7 +22,7 @@ pub(super) fn idle(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comple
     COMPLETED
 }
 
-pub(crate) fn done(line: &mut Parser<'_>) -> Completion {
+pub(crate) fn handle_done(line: &mut Parser<'_>) -> Completion {
     line.require("DONE")?.end()?;
     COMPLETED
 }

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// How many mailbox names LIST matches and writes before it pauses, so that the output can be sent.
-const NAMES_PER_TURN: usize = 128;
+const MAX_NAMES_BEFORE_PAUSE: usize = 128;
 
 pub(super) fn list(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, command: ListCommand) -> Completion {
     let namespace = cx.namespace()?;
@@ -34,22 +34,26 @@ pub(super) fn list(cx: &mut CommandContext<'_>, args: &mut Parser<'_>, command: 
 }
 
 /// Writes the LIST replies for the next batch of names, starting at index `done`. Returns whether all names are written.
-pub(crate) fn write(cx: &mut CommandContext<'_>, replies: &ListReplies, done: &mut usize) -> Result<bool> {
+pub(crate) fn write_next_replies(
+    cx: &mut CommandContext<'_>,
+    replies: &ListReplies,
+    done: &mut usize,
+) -> Result<bool> {
     if cx.session.has_crashed {
         return Err(ImapError::Crashed);
     }
-    for entry in replies.entries.iter().skip(*done).take(NAMES_PER_TURN) {
+    for entry in replies.entries.iter().skip(*done).take(MAX_NAMES_BEFORE_PAUSE) {
         let Some((line, mailbox)) = replies.reply(&cx.namespace()?, entry) else {
             continue;
         };
         untagged!(cx.out, "{line}");
-        match mailbox.map(|mailbox| status::write(cx, mailbox, &replies.request.status)) {
+        match mailbox.map(|mailbox| status::write_status_reply(cx, mailbox, &replies.request.status)) {
             None | Some(Err(ImapError::NoSuchMailbox)) => {}
             Some(written) => written?,
         }
     }
 
-    *done += NAMES_PER_TURN;
+    *done += MAX_NAMES_BEFORE_PAUSE;
     Ok(*done >= replies.entries.len())
 }
 

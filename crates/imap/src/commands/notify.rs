@@ -26,35 +26,34 @@ pub(super) fn notify(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comp
     let wants_status = args.require("SET")?.accept(" STATUS");
     let mut notifications = Notifications::default();
     args.space()?
-        .separated(" ", |args| parse_group(args, namespace, &mut notifications))?;
+        .separated(" ", |args| parse_event_group(args, namespace, &mut notifications))?;
     args.end()?;
 
     if notifications.others.len() > MAX_FILTERS {
         return Err(no("[NOTIFICATIONOVERFLOW] too many groups of mailboxes"));
     }
 
-    notifications.update(namespace, None, false)?;
+    notifications.report_changes(namespace, None, false)?;
     if wants_status {
         notifications.reported.counters.clear();
     }
     cx.backend
         .watch(notifications.owners.iter().map(|owner| owner.id()).collect());
     cx.session.notifications = Some(Arc::new(notifications));
-    report(cx);
+    report_other_mailboxes(cx);
     COMPLETED
 }
 
 /// Reports the events in other mailboxes than the selected one.
-pub(crate) fn report(cx: &mut CommandContext<'_>) {
+pub(crate) fn report_other_mailboxes(cx: &mut CommandContext<'_>) {
     let Some(mut notifications) = cx.session.notifications.take() else {
         return;
     };
     let selected = cx.session.mailbox();
     let condstore = cx.session.enabled.condstore;
-    match cx
-        .namespace()
-        .and_then(|namespace| Arc::make_mut(&mut notifications).update(namespace, selected, condstore))
-    {
+    match cx.namespace().and_then(|namespace| {
+        Arc::make_mut(&mut notifications).report_changes(namespace, selected, condstore)
+    }) {
         Ok(replies) => {
             put!(cx.out, replies);
             cx.session.notifications = Some(notifications);
@@ -63,7 +62,7 @@ pub(crate) fn report(cx: &mut CommandContext<'_>) {
     }
 }
 
-fn parse_group(
+fn parse_event_group(
     args: &mut Parser<'_>,
     namespace: Namespace<'_>,
     notifications: &mut Notifications,
@@ -113,7 +112,7 @@ fn parse_events(args: &mut Parser<'_>) -> Result<WantedEvents> {
             "MESSAGENEW" => {
                 wanted.messages = true;
                 if args.is_at(" (") {
-                    wanted.items = FetchItem::ordered(FetchItem::parse_all(args.space()?)?);
+                    wanted.items = FetchItem::sort_and_deduplicate(FetchItem::parse_all(args.space()?)?);
                 }
             }
             "MESSAGEEXPUNGE" => expunges = true,

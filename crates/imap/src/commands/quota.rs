@@ -25,7 +25,7 @@ pub(super) fn get_root(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Co
     let given = args.space()?.text()?;
     args.end()?;
 
-    let reply = if namespace.locate(&given)?.0 == namespace.user {
+    let reply = if namespace.split_owner_and_name(&given)?.0 == namespace.user {
         quota_reply(cx)?
     } else {
         namespace.find(&given, Rights::READ).map(|_| None)?

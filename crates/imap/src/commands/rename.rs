@@ -16,7 +16,7 @@ pub(super) async fn rename(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -
     let new = args.space()?.text()?;
     args.end()?;
 
-    let (owner, from) = namespace.locate(&old)?;
+    let (owner, from) = namespace.split_owner_and_name(&old)?;
 
     // Look the mailbox up only if it belongs to another user. The owner may also rename a name that is not a mailbox itself, but only
     // the parent of some.

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// The commands that touch no mailbox. A login with a restricted credential may use them.
-const ABOUT_CONNECTION: [&str; 10] = [
+const ALLOWED_CONNECTION_COMMANDS: [&str; 10] = [
     "AUTHENTICATE",
     "CAPABILITY",
     "COMPRESS",
@@ -25,7 +25,7 @@ const ABOUT_CONNECTION: [&str; 10] = [
 
 /// The commands that name mailboxes. A login with a restricted credential may use them, because they check its rights in each
 /// mailbox.
-const ABOUT_MAILBOXES: [&str; 12] = [
+const ALLOWED_MAILBOX_COMMANDS: [&str; 12] = [
     "APPEND",
     "EXAMINE",
     "GETMETADATA",
@@ -42,20 +42,21 @@ const ABOUT_MAILBOXES: [&str; 12] = [
 
 /// The commands that work in the selected mailbox. A login with a restricted credential may use them, because they check its
 /// rights there and in any destination mailbox.
-const ABOUT_MESSAGES: [&str; 13] = [
+const ALLOWED_MESSAGE_COMMANDS: [&str; 13] = [
     "CHECK", "CLOSE", "COPY", "EXPUNGE", "FETCH", "IDLE", "MOVE", "REPLACE", "SEARCH", "SORT", "STORE",
     "THREAD", "UNSELECT",
 ];
 
 /// Refuses a command that is not allowed after a login with a restricted credential. `name` is in upper case, and without the prefix
 /// UID.
-pub(super) fn check(cx: &CommandContext<'_>, name: &str) -> Result<()> {
+pub(super) fn require_command_allowed(cx: &CommandContext<'_>, name: &str) -> Result<()> {
     if cx.session.user.is_none() || !cx.backend.is_restricted() {
         return Ok(());
     }
 
-    let is_listed =
-        ABOUT_CONNECTION.contains(&name) || ABOUT_MAILBOXES.contains(&name) || ABOUT_MESSAGES.contains(&name);
+    let is_listed = ALLOWED_CONNECTION_COMMANDS.contains(&name)
+        || ALLOWED_MAILBOX_COMMANDS.contains(&name)
+        || ALLOWED_MESSAGE_COMMANDS.contains(&name);
     if !is_listed {
         return Err(no(
             "[NOPERM] this command is not possible with a restricted password",

@@ -30,7 +30,7 @@ pub(super) fn search(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comp
     begin_search_with_return_options(cx, args, charset, Results::Numbers, options)
 }
 
-/// Like [`begin`], for a command that may save its result as `$` with `RETURN (SAVE)`.
+/// Like [`queue_search`], for a command that may save its result as `$` with `RETURN (SAVE)`.
 pub(super) fn begin_search_with_return_options(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
@@ -41,7 +41,7 @@ pub(super) fn begin_search_with_return_options(
     let completion = if cx.session.has_crashed {
         Err(ImapError::Crashed)
     } else {
-        begin(cx, args, charset, results, options)
+        queue_search(cx, args, charset, results, options)
     };
 
     // Clear the saved search result (`$`) now, so that it is empty if the search fails with NO, at once or later. RFC 5182 §2.1
@@ -52,7 +52,7 @@ pub(super) fn begin_search_with_return_options(
 }
 
 /// Parses the search keys at the end of SEARCH, SORT or THREAD, and queues the search.
-pub(super) fn begin(
+pub(super) fn queue_search(
     cx: &mut CommandContext<'_>,
     args: &mut Parser<'_>,
     charset: &[u8],
@@ -60,7 +60,7 @@ pub(super) fn begin(
     options: Option<ReturnOptions>,
 ) -> Completion {
     let view = cx.selected_view()?;
-    cx.report_new(&view)?;
+    cx.report_new_messages(&view)?;
     let criteria = Criteria::parse(
         args.space()?,
         charset,

@@ -106,7 +106,7 @@ fn open_mailbox(
     });
 
     let view = cx.selected_view()?;
-    cx.report_new(&view)?;
+    cx.report_new_messages(&view)?;
     let counters = view.counters;
     let selected = cx.session.require_selected()?;
     selected.modseq = counters.modseq;
@@ -137,7 +137,11 @@ fn open_mailbox(
     if let Some(known) = qresync.filter(|known| known.uid_validity == counters.uid_validity) {
         cx.report_vanished(&known.uids, known.modseq)?;
         let changed: NumberSet = view.changed_since(known.modseq).map(|row| row.uid).collect();
-        let replies = cx.fetch_replies(&view, changed.intersection(&known.uids), cx.flag_items(true))?;
+        let replies = cx.fetch_replies(
+            &view,
+            changed.intersection(&known.uids),
+            cx.flag_report_items(true),
+        )?;
         cx.session.replies.push_back(QueuedReply::Unsolicited(replies));
     }
 

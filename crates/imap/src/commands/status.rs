@@ -19,11 +19,11 @@ pub(super) fn status(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Comp
     args.end()?;
 
     let found = namespace.find(&name, Rights::READ)?;
-    write(cx, &found, &items)?;
+    write_status_reply(cx, &found, &items)?;
     COMPLETED
 }
 
-pub(super) fn write(
+pub(super) fn write_status_reply(
     cx: &mut CommandContext<'_>,
     found: &VisibleMailbox,
     items: &[(&str, StatusItem)],

@@ -44,11 +44,11 @@ pub(super) async fn store(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) ->
 
     let uids = cx.resolve_to_uids(&set)?;
     let before = cx.selected_view()?;
-    let modified = commit(cx, &before, &uids, &change, unchanged_since).await?;
+    let modified = commit_flag_change(cx, &before, &uids, &change, unchanged_since).await?;
     let after = cx.selected_view()?;
 
     let mut reported = uids.without(&modified);
-    let mut items = cx.flag_items(cx.by_uid);
+    let mut items = cx.flag_report_items(cx.by_uid);
     let selected = cx.session.require_selected()?;
     if is_silent {
         // Even with .SILENT, the client must be told a message's flags if another session has changed them too. So a message counts as
@@ -87,7 +87,7 @@ pub(super) async fn store(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) ->
 }
 
 /// Commits the part of a flag change that the user's rights allow (RFC 4314 §4). Returns the UIDs that failed UNCHANGEDSINCE.
-async fn commit(
+async fn commit_flag_change(
     cx: &mut CommandContext<'_>,
     view: &MailboxView,
     uids: &NumberSet,
@@ -100,13 +100,17 @@ async fn commit(
     let (first, second) = match change {
         FlagChange::Add(flags) => (FlagChange::Add(permitted_flags(flags, rights)?), None),
         FlagChange::Remove(flags) => (FlagChange::Remove(permitted_flags(flags, rights)?), None),
-        FlagChange::Replace(_) if permitted_flags(&flags::all(&[]), rights)? == flags::all(&[]) => {
+        FlagChange::Replace(_)
+            if permitted_flags(&flags::system_flags_and_keywords(&[]), rights)?
+                == flags::system_flags_and_keywords(&[]) =>
+        {
             (change.clone(), None)
         }
         // Replacing the flags must keep those that the user may not change. So it takes two steps: add the given flags, and then
         // remove the other flags that the user may change.
         FlagChange::Replace(flags) => {
-            let others = permitted_flags(&flags::all(view.keywords.all()), rights)?.without(flags);
+            let others = permitted_flags(&flags::system_flags_and_keywords(view.keywords.all()), rights)?
+                .without(flags);
             let added = flags::allowed(flags, rights);
             (FlagChange::Add(added), Some(FlagChange::Remove(others)))
         }

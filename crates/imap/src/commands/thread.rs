@@ -5,16 +5,16 @@ use crate::{
     context::{CommandContext, Completion},
     failure::bad,
     parser::Parser,
-    query::{Algorithm, Results},
+    query::{Results, ThreadAlgorithm},
 };
 
 pub(super) fn thread(cx: &mut CommandContext<'_>, args: &mut Parser<'_>) -> Completion {
     cx.session.require_selected()?;
     let algorithm = match args.space()?.word()?.as_str() {
-        "ORDEREDSUBJECT" => Algorithm::OrderedSubject,
-        "REFERENCES" => Algorithm::References,
+        "ORDEREDSUBJECT" => ThreadAlgorithm::OrderedSubject,
+        "REFERENCES" => ThreadAlgorithm::References,
         _ => return Err(bad("unknown algorithm")),
     };
     let charset = args.space()?.astring()?;
-    search::begin(cx, args, &charset, Results::Threads(algorithm, Vec::new()), None)
+    search::queue_search(cx, args, &charset, Results::Threads(algorithm, Vec::new()), None)
 }

@@ -214,7 +214,7 @@ impl SectionReader {
     }
 
     /// Reads a copy of this reader to its end, and returns the size of the output and whether it contains NUL.
-    pub(super) fn measure(
+    pub(super) fn measure_size_and_find_nul(
         &self,
         message: &mut OpenMessage,
         backend: &dyn MessageSource,

@@ -99,7 +99,7 @@ impl FetchItem {
     }
 
     /// Removes duplicate items, puts UID first because Thunderbird needs that, and puts body sections last.
-    pub(crate) fn ordered(mut items: Vec<Self>) -> Vec<Self> {
+    pub(crate) fn sort_and_deduplicate(mut items: Vec<Self>) -> Vec<Self> {
         items.sort_by_key(|item| (*item != Self::Uid, matches!(item, Self::Section(_))));
         let mut unique = Vec::new();
         for item in items {

@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The characters that are percent-encoded when a URL is echoed in the response code BADURL.
-const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b']');
+const BADURL_ESCAPED_CHARACTERS: &AsciiSet = &CONTROLS.add(b' ').add(b']');
 /// The most bytes of a URL that are echoed in the response code BADURL.
 const MAX_ECHOED_URL_BYTES: usize = 2048;
 
@@ -47,8 +47,11 @@ impl UrlReader {
     /// FETCH, this does not set `\Seen`.
     pub(crate) fn open(namespace: Namespace<'_>, selected: Option<MailboxRef>, url: &[u8]) -> Result<Self> {
         let refusal = |reason: &str| {
-            let repeated =
-                percent_encode(url.get(..MAX_ECHOED_URL_BYTES).unwrap_or(url), ESCAPED).to_string();
+            let repeated = percent_encode(
+                url.get(..MAX_ECHOED_URL_BYTES).unwrap_or(url),
+                BADURL_ESCAPED_CHARACTERS,
+            )
+            .to_string();
             let repeated = if url.is_empty() { "\"\"" } else { &repeated };
             no(format!("[BADURL {repeated}] {reason}"))
         };
@@ -85,12 +88,12 @@ impl MessageUrl {
         let url = str::from_utf8(url).map_err(|_| bad("expected UTF-8"))?;
         let (path, _) = url.split_once(';').ok_or(bad("expected a UID"))?;
         let mailbox = match path.strip_prefix('/') {
-            Some(name) => Some(decode(name)?),
+            Some(name) => Some(percent_decode_text(name)?),
             None if path.is_empty() => None,
             None => return Err(bad("expected an absolute path")),
         };
 
-        let parameters = decode(url.split_at(path.len()).1)?;
+        let parameters = percent_decode_text(url.split_at(path.len()).1)?;
         let mut args = Parser::new(parameters.as_bytes());
         let mut uid_validity = None;
         if args.accept(";UIDVALIDITY=") {
@@ -133,7 +136,9 @@ impl MessageUrl {
         };
         let mailbox = match &self.mailbox {
             Some(name) => {
-                let (owner, name) = namespace.locate(name).map_err(|_| ImapError::NoSuchMailbox)?;
+                let (owner, name) = namespace
+                    .split_owner_and_name(name)
+                    .map_err(|_| ImapError::NoSuchMailbox)?;
                 namespace.backend.find(owner, &name)?.mailbox
             }
             None => selected.ok_or(ImapError::NoSuchMailbox)?,
@@ -174,7 +179,7 @@ impl MessageUrl {
     }
 }
 
-fn decode(text: &str) -> Result<String> {
+fn percent_decode_text(text: &str) -> Result<String> {
     let decoded = percent_decode_str(text).decode_utf8();
     Ok(decoded.map_err(|_| bad("expected UTF-8"))?.into_owned())
 }

@@ -149,7 +149,8 @@ impl Criteria {
         if by_uid || args.is_at_digit() || args.is_at("*") || args.is_at("$") {
             let set = args.sequence_set()?;
             self.has_sequence_numbers |= !by_uid && set != SequenceSet::Saved;
-            self.terms.push(Term::Uids(covering_uids(&set, by_uid, selected)));
+            self.terms
+                .push(Term::Uids(to_covering_uid_ranges(&set, by_uid, selected)));
             return Ok(());
         }
 
@@ -207,7 +208,7 @@ impl Criteria {
 
 /// Converts a command's sequence set into ranges that cover the UIDs of its messages. The ranges may include unused UIDs, because
 /// leaving those out could take far more ranges than the command has.
-fn covering_uids(set: &SequenceSet, by_uid: bool, selected: &SelectedMailbox) -> Arc<NumberSet> {
+fn to_covering_uid_ranges(set: &SequenceSet, by_uid: bool, selected: &SelectedMailbox) -> Arc<NumberSet> {
     match set {
         SequenceSet::Saved => Arc::clone(&selected.saved),
         _ if by_uid => Arc::new(set.numbers(selected.uids.last().unwrap_or(0))),

@@ -47,7 +47,7 @@ impl<'a> Forest<'a> {
     /// Threads messages with the algorithm REFERENCES: links them by their references, removes dummies, and merges threads with
     /// the same subject.
     pub(super) fn by_references(messages: &'a [ThreadedMessage]) -> Self {
-        let mut links = Links::from_references(messages);
+        let mut links = ParentLinks::from_references(messages);
         let mut forest = Self::new(messages, Vec::new());
         for node in 0..messages.len() {
             forest.add(node, links.parent_without_dummies(node, messages.len()));
@@ -143,7 +143,7 @@ impl<'a> Forest<'a> {
     }
 
     /// The threads as they are sent, such as `(2)(3 6 (4 23)(44 7 96))`.
-    pub(super) fn text(&self) -> String {
+    pub(super) fn format_threads(&self) -> String {
         let mut text = String::new();
 
         // The stack holds the subtrees that are still to be written, with the next on top. `None` stands for a closing
@@ -172,23 +172,23 @@ impl<'a> Forest<'a> {
 }
 
 /// The parent links between messages and dummy nodes (which stand for missing messages), as built from References.
-struct Links {
-    nodes: Vec<Link>,
+struct ParentLinks {
+    nodes: Vec<NodeLink>,
     steps_left: usize,
 }
 
 #[derive(Clone, Default)]
-struct Link {
+struct NodeLink {
     parent: Option<usize>,
     was_parent: bool,
 }
 
-impl Links {
+impl ParentLinks {
     /// Links each message to its parent by its references, and adds dummies for missing messages. Step 1 of REFERENCES in
     /// RFC 5256 §3.
     fn from_references(messages: &[ThreadedMessage]) -> Self {
         let mut links = Self {
-            nodes: vec![Link::default(); messages.len()],
+            nodes: vec![NodeLink::default(); messages.len()],
             steps_left: INITIAL_LOOP_CHECK_STEPS,
         };
 
@@ -202,7 +202,7 @@ impl Links {
             let mut parent = None;
             for id in &message.references {
                 let child = *ids.entry(*id).or_insert_with(|| {
-                    links.nodes.push(Link::default());
+                    links.nodes.push(NodeLink::default());
                     links.nodes.len() - 1
                 });
                 if links.parent(child).is_none() {
@@ -294,7 +294,7 @@ mod tests {
                 }
             });
             assert_eq!(
-                Forest::by_references(&members.collect::<Vec<_>>()).text(),
+                Forest::by_references(&members.collect::<Vec<_>>()).format_threads(),
                 expected,
                 "{messages}"
             );
@@ -305,7 +305,7 @@ mod tests {
     fn a_thread_may_be_very_deep() {
         // Each even message has the next two as replies.
         let reply = |number: u32| member(number, number.into(), vec![u64::from(number - 1) & !1]);
-        let text = Forest::by_references(&(2..=100_000).map(reply).collect::<Vec<_>>()).text();
+        let text = Forest::by_references(&(2..=100_000).map(reply).collect::<Vec<_>>()).format_threads();
         assert!(text.starts_with("(2 (3)(4 (5)(6 "));
         assert!(text.ends_with(&format!("(100000{}", ")".repeat(50_000))));
     }

@@ -7,7 +7,7 @@ use message::mailbox::SystemFlags;
 use search::{BlockMatches, Document, Scope, Text, TextKey};
 
 use super::{
-    READ_WORK,
+    WORK_PER_RECORD_READ,
     criteria::{Criteria, Term},
 };
 use crate::{
@@ -23,11 +23,11 @@ const MAX_UNINDEXED_MESSAGES: usize = 16;
 
 /// A search counts the messages that it must read because they are not in the full-text index. Towards [`MAX_UNINDEXED_MESSAGES`], a
 /// message counts once more for every this many bytes of its text and attached documents.
-const UNINDEXED_BYTES: usize = 64 << 10;
+const BYTES_COUNTED_AS_ONE_UNINDEXED_MESSAGE: usize = 64 << 10;
 /// The most blocks of the full-text index whose results are cached during a search. Each takes 5 to 23 KiB.
-const MAX_BLOCKS: usize = 2048;
+const MAX_CACHED_INDEX_BLOCKS: usize = 2048;
 /// The cost of looking up one key in a block of the full-text index, in the units of [`Matcher::work`].
-const BLOCK_WORK: usize = 20_000;
+const WORK_PER_INDEX_LOOKUP: usize = 20_000;
 
 /// Tests the messages of one mailbox.
 #[derive(Debug)]
@@ -48,11 +48,11 @@ pub struct Matcher {
 }
 
 /// Whether a message matches, or else which data must be read next to decide that.
-type Verdict = std::result::Result<bool, Missing>;
+type Verdict = std::result::Result<bool, MissingData>;
 
 /// The data that must be read before a key can be decided, ordered from cheapest to most expensive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Missing {
+enum MissingData {
     Block,
     Details,
     Header,
@@ -93,14 +93,14 @@ impl Matcher {
 
     /// A matcher for the messages that contain at least one text from each of these lists.
     pub fn of_alternatives(mailbox: MailboxRef, lists: Vec<Vec<TextKey>>) -> Self {
-        const ALWAYS: Term = Term::Flags(SystemFlags::NONE);
+        const ALWAYS_TRUE: Term = Term::Flags(SystemFlags::NONE);
 
         // Keep the list of terms short, with one key for each text, because every term is evaluated for every message.
         let mut terms = Vec::new();
         let mut texts = Vec::new();
         for (position, list) in lists.into_iter().enumerate() {
             if list.is_empty() {
-                terms.extend([ALWAYS, Term::Not]);
+                terms.extend([ALWAYS_TRUE, Term::Not]);
             }
             for (alternative, text) in list.into_iter().enumerate() {
                 terms.push(Term::Text(texts.len()));
@@ -114,7 +114,7 @@ impl Matcher {
             }
         }
         if terms.is_empty() {
-            terms.push(ALWAYS);
+            terms.push(ALWAYS_TRUE);
         }
 
         Self::new(
@@ -163,16 +163,16 @@ impl Matcher {
     /// Evaluates the postfix terms on a stack, in three-valued logic: true, false, or undecided until more data is read.
     fn evaluate_terms(&mut self, row: &MessageRow, document: Document, loaded: &LoadedData) -> Verdict {
         let block = self.blocks.get(&document.block());
-        let details = loaded.details.as_ref().ok_or(Missing::Details);
-        let text = loaded.text.as_ref().ok_or(Missing::Text);
-        let header = loaded.header.as_ref().ok_or(Missing::Header);
+        let details = loaded.details.as_ref().ok_or(MissingData::Details);
+        let text = loaded.text.as_ref().ok_or(MissingData::Text);
+        let header = loaded.header.as_ref().ok_or(MissingData::Header);
 
         for term in &self.criteria.terms {
             let mut operand = || self.operands.pop().unwrap_or(Ok(false));
             let verdict = match term {
                 Term::Not => operand().map(|is_match| !is_match),
-                Term::And => combine(operand(), operand(), false),
-                Term::Or => combine(operand(), operand(), true),
+                Term::And => combine_verdicts(operand(), operand(), false),
+                Term::Or => combine_verdicts(operand(), operand(), true),
                 Term::Uids(uids) => Ok(uids.contains(row.uid)),
                 Term::Flags(flags) => Ok(row.flags.has(*flags)),
                 Term::Keyword(number) => {
@@ -192,7 +192,7 @@ impl Matcher {
                 }
                 Term::EmailId(id) => details.map(|details| Some(details.id) == *id),
                 Term::ThreadId(id) => details.map(|details| Some(details.thread.get()) == *id),
-                Term::Text(position) => block.ok_or(Missing::Block).and_then(|block| {
+                Term::Text(position) => block.ok_or(MissingData::Block).and_then(|block| {
                     match (block.get(document, *position), self.criteria.texts.get(*position)) {
                         (None, Some(key)) if matches!(key.scope, Scope::Field(_)) => {
                             Ok(header?.contains(key))
@@ -210,7 +210,7 @@ impl Matcher {
 
     fn read_missing(
         &mut self,
-        missing: Missing,
+        missing: MissingData,
         row: &MessageRow,
         document: Document,
         loaded: &mut LoadedData,
@@ -222,19 +222,19 @@ impl Matcher {
         let block = self.blocks.get(&document.block());
         let is_unindexed = block.is_some_and(|block| !block.contents.has(document));
         let mut bytes = 0;
-        self.work += READ_WORK;
+        self.work += WORK_PER_RECORD_READ;
 
         match missing {
-            Missing::Block => {
-                if self.blocks.len() == MAX_BLOCKS {
+            MissingData::Block => {
+                if self.blocks.len() == MAX_CACHED_INDEX_BLOCKS {
                     self.blocks.pop_first();
                 }
                 let matches = backend.search_index(self.mailbox, document.block(), keys)?;
                 self.blocks.insert(document.block(), matches);
-                self.work += BLOCK_WORK * keys.len();
+                self.work += WORK_PER_INDEX_LOOKUP * keys.len();
             }
-            Missing::Details => loaded.details = Some(backend.details(self.mailbox, row.uid)?),
-            Missing::Header => {
+            MissingData::Details => loaded.details = Some(backend.details(self.mailbox, row.uid)?),
+            MissingData::Header => {
                 let mut header = Vec::new();
                 if !message.summary(backend)?.header_fields(&self.fields, &mut header) {
                     header = message.header(backend, &[], SectionText::Header)?;
@@ -242,7 +242,7 @@ impl Matcher {
                 loaded.header = Some(Text::of_header(&header));
                 self.work += message.octets_read as usize + header.len() * keys.len();
             }
-            Missing::Text => {
+            MissingData::Text => {
                 loaded.text = Some(Text::read(|| {
                     let mut message = message.clone();
                     let mut rest = 0..row.size.into();
@@ -257,7 +257,7 @@ impl Matcher {
         // Count the messages that had to be read because they are not in the full-text index. A large message counts several times, so
         // that indexing is requested long before a few costly messages use up the search's time.
         if is_unindexed && self.unindexed < MAX_UNINDEXED_MESSAGES {
-            self.unindexed += 1 + bytes / UNINDEXED_BYTES;
+            self.unindexed += 1 + bytes / BYTES_COUNTED_AS_ONE_UNINDEXED_MESSAGE;
             if self.unindexed >= MAX_UNINDEXED_MESSAGES {
                 backend.request_indexing(self.mailbox)?;
             }
@@ -268,7 +268,7 @@ impl Matcher {
 
 /// Combines two verdicts with OR if `decisive` is true, and with AND if it is false. If the result is undecided, it names the
 /// cheaper missing data.
-fn combine(one: Verdict, other: Verdict, decisive: bool) -> Verdict {
+fn combine_verdicts(one: Verdict, other: Verdict, decisive: bool) -> Verdict {
     match (one, other) {
         _ if one == Ok(decisive) || other == Ok(decisive) => Ok(decisive),
         (Err(one), Err(other)) => Err(one.min(other)),

@@ -110,7 +110,7 @@ fn encode_display_name(addresses: &[ImapAddress]) -> Vec<u8> {
 }
 
 /// Extracts the date, base subject and Message-IDs by which THREAD places a message.
-pub(super) fn thread_member(number: u32, row: &MessageRow, header: &[u8]) -> ThreadedMessage {
+pub(super) fn extract_threading_data(number: u32, row: &MessageRow, header: &[u8]) -> ThreadedMessage {
     let envelope = Structure::of(header).envelope;
     let ids = |wanted: &[u8]| {
         let field = fields(header).find(|(name, _)| name.eq_ignore_ascii_case(wanted));
@@ -177,11 +177,11 @@ fn base_subject(mut subject: &str) -> (&str, bool) {
         subject = subject.trim();
         if let Some(rest) = subject
             .strip_suffix("(FWD)")
-            .or_else(|| after_reply_mark(subject))
+            .or_else(|| strip_reply_prefix(subject))
         {
             subject = rest;
             is_reply = true;
-        } else if let Some(rest) = after_brackets(subject).filter(|rest| !rest.is_empty()) {
+        } else if let Some(rest) = strip_bracketed_tag(subject).filter(|rest| !rest.is_empty()) {
             subject = rest;
         } else if let Some(inside) = subject
             .strip_prefix("[FWD:")
@@ -196,16 +196,16 @@ fn base_subject(mut subject: &str) -> (&str, bool) {
 }
 
 /// The subject after a leading `RE:`, `FW:` or `FWD:`, which RFC 5256 calls `subj-refwd`.
-fn after_reply_mark(subject: &str) -> Option<&str> {
+fn strip_reply_prefix(subject: &str) -> Option<&str> {
     let rest = ["RE", "FWD", "FW"]
         .iter()
         .find_map(|mark| subject.strip_prefix(mark))?
         .trim_start();
-    after_brackets(rest).unwrap_or(rest).strip_prefix(':')
+    strip_bracketed_tag(rest).unwrap_or(rest).strip_prefix(':')
 }
 
 /// The subject after a leading tag in square brackets, which RFC 5256 calls `subj-blob`.
-fn after_brackets(subject: &str) -> Option<&str> {
+fn strip_bracketed_tag(subject: &str) -> Option<&str> {
     let rest = subject
         .strip_prefix('[')?
         .trim_start_matches(|next| next != '[' && next != ']');

@@ -58,7 +58,7 @@ impl ReturnOptions {
 
     /// The subset of the results that MIN, MAX and PARTIAL return, or `None` if the options concern all results. The saved result
     /// `$` and the reply's MODSEQ cover this subset too.
-    pub(super) fn selection(self, results: &[u32]) -> Option<NumberSet> {
+    pub(super) fn returned_subset(self, results: &[u32]) -> Option<NumberSet> {
         if self.all || self.count || !self.has_reply() {
             return None;
         }
@@ -100,7 +100,7 @@ impl ReturnOptions {
 }
 
 fn page(range: PartialRange, results: &[u32]) -> &[u32] {
-    let positions = range.of(&NumberSet::of_ranges(std::iter::once(1..=results.len() as u32)));
+    let positions = range.select_page(&NumberSet::of_ranges(std::iter::once(1..=results.len() as u32)));
     let Some((first, last)) = positions.at(1).zip(positions.last()) else {
         return &[];
     };

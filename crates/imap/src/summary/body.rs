@@ -7,7 +7,7 @@ use crate::string::{nstring, number, string};
 
 /// The marker byte before and after each part's extension data, which BODYSTRUCTURE has and BODY lacks. The byte occurs nowhere
 /// else, because IMAP strings cannot contain NUL.
-pub(super) const EXTENSION: u8 = 0;
+pub(super) const EXTENSION_DATA_MARKER: u8 = 0;
 
 /// Appends the structure of a message with these parts, which are in the order in which they begin.
 pub(super) fn write(parts: &[MimePart], out: &mut Vec<u8>) {
@@ -65,7 +65,7 @@ fn write_part_end(part: &MimePart, out: &mut Vec<u8>) {
         number(part.lines, out);
     }
 
-    out.extend_from_slice(&[EXTENSION, b' ']);
+    out.extend_from_slice(&[EXTENSION_DATA_MARKER, b' ']);
     if is_multipart {
         write_parameters(&part.parameters, out);
     } else {
@@ -88,7 +88,7 @@ fn write_part_end(part: &MimePart, out: &mut Vec<u8>) {
     write_list(part.language.iter().map(|tag| tag.as_bytes()), out);
     out.push(b' ');
     nstring(part.location.as_ref(), out);
-    out.extend_from_slice(&[EXTENSION, b')']);
+    out.extend_from_slice(&[EXTENSION_DATA_MARKER, b')']);
 }
 
 fn write_parameters(parameters: &[Parameter], out: &mut Vec<u8>) {

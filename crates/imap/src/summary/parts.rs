@@ -2,7 +2,7 @@
 
 use message::structure::{Disposition, Encoding, MediaType, MimePart, Parameter, PartKind, RawText};
 
-use super::{body::EXTENSION, sections};
+use super::{body::EXTENSION_DATA_MARKER, sections};
 
 /// A parsed value of BODYSTRUCTURE. `NIL` and numbers, which are not needed here, are both represented as an empty list.
 enum StructureItem {
@@ -72,7 +72,7 @@ fn parse_item(rest: &mut &[u8]) -> Option<StructureItem> {
             let mut list = Vec::new();
             loop {
                 match *rest.first()? {
-                    b' ' | EXTENSION => drop(rest.split_off_first()),
+                    b' ' | EXTENSION_DATA_MARKER => drop(rest.split_off_first()),
                     b')' => return rest.split_off_first().map(|_| StructureItem::List(list)),
                     _ => list.push(parse_item(rest)?),
                 }

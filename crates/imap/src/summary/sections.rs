@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use message::structure::{MimePart, PartKind};
 
-use super::{put_number, take_number};
+use super::{put_varint, take_varint};
 
 /// The specifier that follows the part number in a section, such as `HEADER` in `BODY[1.HEADER]`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,10 +30,10 @@ pub(super) struct Part {
     pub(super) body_end: u64,
 }
 
-/// The code in the table of sections for a MIME part that has no children. `MULTIPART` and `MESSAGE` are the other two kinds.
-const LEAF: u8 = 0;
-const MULTIPART: u8 = 1;
-const MESSAGE: u8 = 2;
+/// The code in the table of sections for a MIME part that has no children. `MULTIPART_KIND` and `MESSAGE_KIND` are the other two kinds.
+const LEAF_KIND: u8 = 0;
+const MULTIPART_KIND: u8 = 1;
+const MESSAGE_KIND: u8 = 2;
 /// The number of low bits that hold a part's kind in its first byte. The remaining bits hold its depth.
 const KIND_BITS: u8 = 2;
 
@@ -44,14 +44,14 @@ pub(super) fn write(parts: &[MimePart], added: u64, out: &mut Vec<u8>) {
     for (index, part) in parts.iter().enumerate() {
         let start = if index == 0 { 0 } else { part.header_start + added };
         let kind = match part.kind {
-            PartKind::Leaf => LEAF,
-            PartKind::Multipart => MULTIPART,
-            PartKind::Message(_) => MESSAGE,
+            PartKind::Leaf => LEAF_KIND,
+            PartKind::Multipart => MULTIPART_KIND,
+            PartKind::Message(_) => MESSAGE_KIND,
         };
         out.push(part.depth << KIND_BITS | kind);
-        put_number(start - before, out);
-        put_number(part.body_start + added - start, out);
-        put_number(part.octets(), out);
+        put_varint(start - before, out);
+        put_varint(part.body_start + added - start, out);
+        put_varint(part.octets(), out);
         before = start;
     }
 }
@@ -66,7 +66,7 @@ pub(super) fn find(table: &[u8], path: &[u32], text: SectionText) -> Option<Rang
         (SectionText::Mime, []) => return None,
         (SectionText::Mime, _) => return Some(part.header.clone()),
         (_, []) => part,
-        _ if part.kind == MESSAGE => parts.get(found + 1)?,
+        _ if part.kind == MESSAGE_KIND => parts.get(found + 1)?,
         _ => return None,
     };
     Some(match text {
@@ -80,12 +80,12 @@ pub(super) fn read(mut table: &[u8]) -> Option<Vec<Part>> {
     let mut start = 0;
     while let Some((byte, rest)) = table.split_first() {
         table = rest;
-        start += take_number(&mut table)?;
-        let header = start..start + take_number(&mut table)?;
+        start += take_varint(&mut table)?;
+        let header = start..start + take_varint(&mut table)?;
         parts.push(Part {
             depth: byte >> KIND_BITS,
             kind: byte & ((1 << KIND_BITS) - 1),
-            body_end: header.end + take_number(&mut table)?,
+            body_end: header.end + take_varint(&mut table)?,
             header,
         });
     }
@@ -100,14 +100,14 @@ fn find_part(parts: &[Part], path: &[u32]) -> Option<usize> {
         let nth = usize::try_from(*number).ok()?.checked_sub(1)?;
         let index = container?;
         found = match parts.get(index)?.kind {
-            MULTIPART => nth_child(parts, index, nth)?,
+            MULTIPART_KIND => nth_child(parts, index, nth)?,
             // A message that is not multipart has a single part, with the number 1.
             _ if nth == 0 => index,
             _ => return None,
         };
         container = match parts.get(found)?.kind {
-            LEAF => None,
-            MULTIPART => Some(found),
+            LEAF_KIND => None,
+            MULTIPART_KIND => Some(found),
             _ => Some(found + 1),
         };
     }

@@ -3,7 +3,7 @@
 use message::{id::ThreadId, references::MessageIds, structure::MimePart};
 
 /// The hash of the first Message-ID of a conversation, which most replies repeat at the beginning of References.
-pub(super) fn from_header(header: &[u8]) -> Option<ThreadId> {
+pub(super) fn thread_id_from_header(header: &[u8]) -> Option<ThreadId> {
     MessageIds::of(header).root().map(ThreadId::of_message_id)
 }
 
@@ -22,7 +22,7 @@ pub(super) fn thread_of_quoted_original(parts: &[MimePart], beginning: &[&[u8]])
     })?;
     let beginning = beginning.concat();
     let end = beginning.len().min(returned.body_end as usize);
-    from_header(&search::decode::body(
+    thread_id_from_header(&search::decode::body(
         &returned.encoding,
         beginning.get(returned.body_start as usize..end)?,
     ))

@@ -19,14 +19,14 @@ use store::{
 };
 
 use crate::{
-    addresses::{address_taken, check_unused, domain_of_account},
+    addresses::{address_taken_error, check_unused, domain_of_account},
     argument, commit, current_snapshot, dkim_keys, find_domain,
     new_password::NewPassword,
     password_hashing::{ScramSupport, hash},
     profiles::{self, FullName},
     require_format_level,
     succession::Handover,
-    tenants::{create, prepare},
+    tenants::{create_if_absent, prepare},
 };
 
 /// Add an account, and its domain if that is new
@@ -64,7 +64,7 @@ impl Operation for AccountAdd {
             let (password, mut notes) = password.stored(&work_context).await?;
             notes
                 .notes
-                .extend(add_with_notes(&work_context, address, password, profile).await?);
+                .extend(add_and_collect_warnings(&work_context, address, password, profile).await?);
             Ok(notes)
         };
         change.make(context, work).await
@@ -160,11 +160,11 @@ pub async fn add_with_domain(
     password: Option<records::Password>,
     profile: Profile,
 ) -> Result<Option<String>, Problem> {
-    let notes = add_with_notes(context, address, password, profile).await?;
+    let notes = add_and_collect_warnings(context, address, password, profile).await?;
     Ok(Some(notes.join("; ")).filter(|note| !note.is_empty()))
 }
 
-async fn add_with_notes(
+async fn add_and_collect_warnings(
     context: &AdminContext,
     address: EmailAddress,
     password: Option<records::Password>,
@@ -214,7 +214,7 @@ pub async fn add_with_handover(
             name: domain,
             catch_all: None,
         };
-        is_new_domain = create(context, Command::CreateDomain(domain)).await?;
+        is_new_domain = create_if_absent(context, Command::CreateDomain(domain)).await?;
     }
 
     let tenant = known.or(context.store.tenant()).unwrap_or(DEFAULT_TENANT);
@@ -233,7 +233,7 @@ pub async fn add_with_handover(
 
     match commit(context, handover.batch_with(context, commands).await?).await {
         Ok(_) => Ok(is_new_domain),
-        Err(ProposeError::Rejected(Rejected::Exists(Noun::Address))) => Err(address_taken(&address)),
+        Err(ProposeError::Rejected(Rejected::Exists(Noun::Address))) => Err(address_taken_error(&address)),
         Err(error) => Err(Problem::failed(format!("cannot add {address}: {error}"))),
     }
 }

@@ -70,7 +70,7 @@ impl Operation for AccountDelete {
         let work = async move {
             let mut notes = Vec::new();
             if is_kept {
-                deleted::retire(&work_context, &account).await?;
+                deleted::soft_delete(&work_context, &account).await?;
             } else {
                 notes = delete_with_aliases(&work_context, find(&work_context, &address).await?, Vec::new())
                     .await?;

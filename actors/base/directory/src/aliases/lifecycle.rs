@@ -16,7 +16,7 @@ use store::{
 use super::{Destination, find_alias};
 use crate::{
     Resolution,
-    addresses::{check_new_alias, commit_address, format_address_arguments, note_unknown_targets},
+    addresses::{check_new_alias, commit_new_address, format_address_arguments, warn_of_unknown_targets},
     argument, current_snapshot,
     listing::{AddressSource, Listing},
     make,
@@ -49,7 +49,7 @@ impl Operation for AliasAdd {
             .undone_by(format!("alias delete {}", argument(&address)));
         let work_context = context.clone();
         let work = async move {
-            let notes = note_unknown_targets(&work_context, &address, targets.clone()).await?;
+            let notes = warn_of_unknown_targets(&work_context, &address, targets.clone()).await?;
             // Use `SetAlias` only for an alias that discards its mail, because nodes of version 1.0 know only `CreateAlias`.
             let command = if targets.is_empty() {
                 Command::SetAlias(SetAlias {
@@ -65,7 +65,7 @@ impl Operation for AliasAdd {
                     targets,
                 })
             };
-            commit_address(&work_context, command, &address).await?;
+            commit_new_address(&work_context, command, &address).await?;
             Ok(notes)
         };
         change.make(context, work).await
@@ -93,7 +93,7 @@ impl Operation for AliasDelete {
                 format_address_arguments(&targets)
             ),
         };
-        let words = Destination::arguments(&targets);
+        let words = Destination::format_arguments(&targets);
         let change = call
             .change(what)
             .with_list("targets", &targets)
@@ -198,7 +198,7 @@ impl Operation for AliasShow {
         for target in &targets {
             // The caller must not learn which addresses exist in domains that it does not administer.
             let is_visible =
-                call.caller.reach.has_address(target) && directory.own_domain(tenant, target).is_some();
+                call.caller.reach.has_address(target) && directory.domain_in_tenant(tenant, target).is_some();
             if is_visible && matches!(directory.resolve_whole(target), Resolution::Unknown) {
                 unknown_targets.push(target.shown().to_string());
             }

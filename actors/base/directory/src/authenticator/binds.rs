@@ -15,10 +15,10 @@ const FAILURE_RETENTION: Duration = Duration::from_secs(30 * 60);
 /// yet.
 pub(super) struct FailedBinds {
     key: [u8; 32],
-    accounts: HashMap<AccountId, Vec<Bind>>,
+    accounts: HashMap<AccountId, Vec<RecentBind>>,
 }
 
-struct Bind {
+struct RecentBind {
     password: blake3::Hash,
     at: Tick,
     is_refused: bool,
@@ -62,7 +62,7 @@ impl FailedBinds {
             Some(_) => BindAdmission::Ask,
             None if binds.len() >= limit => BindAdmission::Wait,
             None => {
-                binds.push(Bind {
+                binds.push(RecentBind {
                     password,
                     at: now,
                     is_refused: false,

@@ -32,7 +32,7 @@ pub(super) struct LdapEntry {
 impl StoredPassword {
     /// Finds the stored password of an account. `None` if the account has no password. If the account's LDAP directory was removed
     /// from the configuration, the local hash `own` applies again.
-    pub(super) fn of(
+    pub(super) fn of_account(
         snapshot: &DirectorySnapshot,
         config: &Config,
         account: AccountId,
@@ -75,7 +75,7 @@ pub(super) struct VerifiedPassword {
 
 /// Compares a password with the stored hash. If the account is unknown, or the password does not match an imported hash, a dummy
 /// hash of the configured cost is computed, so that the timing reveals neither case. Blocks the thread while hashing.
-pub(super) fn compare(
+pub(super) fn compare_with_stored_hash(
     stored: Option<StoredPassword>,
     password: &Secret,
     decoy: &PasswordHash,

@@ -91,7 +91,7 @@ impl LoginPermits {
     }
 
     /// The number of permits in use.
-    pub(super) fn issued(&self) -> u32 {
+    pub(super) fn count_in_use(&self) -> u32 {
         self.issued.lock().all
     }
 }
@@ -153,6 +153,6 @@ mod tests {
             .collect();
         assert_eq!((unknown.len(), known.len()), (7, 3));
         drop((unknown, known));
-        assert_eq!(permits.issued(), 0);
+        assert_eq!(permits.count_in_use(), 0);
     }
 }

@@ -25,7 +25,7 @@ pub use super::registry::Holder;
 use super::{
     CredentialRef, Ended,
     access::Access,
-    registry::{ConnectionCredentialRegistry, Entry},
+    registry::{ConnectionCredential, ConnectionCredentialRegistry},
 };
 use crate::Directory;
 
@@ -38,14 +38,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// After all connections' credentials have been checked, the task pauses this many times as long as the checks took. That bounds their
 /// share of the CPU time.
 const PAUSE_TO_WORK_RATIO: u32 = 20;
-const MAX_PAUSE: Duration = Duration::from_secs(1);
+const MAX_PAUSE_BETWEEN_CHECKS: Duration = Duration::from_secs(1);
 
 /// How many credentials are checked before the task yields to other tasks.
 const CHECKS_BETWEEN_YIELDS: usize = 1024;
 
 /// The credential of one connection. The credential is watched until this value is dropped.
 pub struct HeldCredential {
-    entry: Arc<Entry>,
+    entry: Arc<ConnectionCredential>,
     access: Access,
     number: u64,
     all: Arc<ConnectionCredentialRegistry>,
@@ -126,7 +126,7 @@ impl Directory {
         let access = self.snapshot.load().access_of(&credential);
         let all = Arc::clone(&self.connection_credentials);
         let number = all.next_number.fetch_add(1, Relaxed);
-        let entry = Arc::new(Entry {
+        let entry = Arc::new(ConnectionCredential {
             credential,
             protocol,
             holder,
@@ -144,13 +144,13 @@ impl Directory {
 }
 
 /// Checks all credentials after each change of the directory, and every few seconds. Runs until it is aborted.
-pub(crate) async fn watch(node: Node, directory: Directory) {
+pub(crate) async fn watch_credentials(node: Node, directory: Directory) {
     let mut cut_off_since = HashMap::new();
     loop {
         let began = Instant::now();
         cut_off_since = check_all_connections(&node, &directory, &cut_off_since).await;
 
-        sleep((began.elapsed() * PAUSE_TO_WORK_RATIO).min(MAX_PAUSE)).await;
+        sleep((began.elapsed() * PAUSE_TO_WORK_RATIO).min(MAX_PAUSE_BETWEEN_CHECKS)).await;
         let _elapsed = timeout(
             CHECK_INTERVAL,
             directory.connection_credentials.changed.notified(),

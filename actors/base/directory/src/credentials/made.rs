@@ -14,21 +14,21 @@ use store::{
 
 use super::{Fingerprint, provenance::provenance_name};
 
-const SCHEDULED_MAIL: &str = "mail";
-const COLLECTION_LINK: &str = "collection-link";
-const FILE_LINK: &str = "file-link";
+const SCHEDULED_MAIL_PREFIX: &str = "mail";
+const COLLECTION_LINK_PREFIX: &str = "collection-link";
+const FILE_LINK_PREFIX: &str = "file-link";
 
 /// The name of the record that says which credential scheduled a message to be sent later.
 #[must_use]
 pub fn scheduled_mail(sender: AccountId, message: MessageId) -> String {
-    provenance_name(sender, SCHEDULED_MAIL, message)
+    provenance_name(sender, SCHEDULED_MAIL_PREFIX, message)
 }
 
 /// The name of the record that says which credential created the public link of a collection, such as a calendar.
 #[must_use]
 pub fn collection_link(key: MailboxKey, secret: &[u8]) -> String {
     let id = format!("{}/{}", key.mailbox, Fingerprint::of(secret));
-    provenance_name(key.account, COLLECTION_LINK, id)
+    provenance_name(key.account, COLLECTION_LINK_PREFIX, id)
 }
 
 /// The name of the record that says which credential created the public link of a file. `property` is the value of the stored
@@ -37,7 +37,7 @@ pub fn collection_link(key: MailboxKey, secret: &[u8]) -> String {
 pub fn file_link(key: MailboxKey, file: Uid, property: &str) -> String {
     let fingerprint = Fingerprint::of(property.as_bytes());
     let id = format!("{}/{}/{fingerprint}", key.mailbox, file.get());
-    provenance_name(key.account, FILE_LINK, id)
+    provenance_name(key.account, FILE_LINK_PREFIX, id)
 }
 
 /// Whether a provenance record (which says who created an object) is left over from a scheduled message or a public link that
@@ -53,18 +53,18 @@ fn mail_or_link_exists(view: &View, tenant: TenantId, name: &str) -> Option<bool
     let key = |owner: &str, id: &str| Some(MailboxKey::new(tenant, owner.parse().ok()?, id.parse().ok()?));
 
     match Vec::from_iter(name.split('/'))[..] {
-        [_, SCHEDULED_MAIL, message] => {
+        [_, SCHEDULED_MAIL_PREFIX, message] => {
             let spooled = spool::message(view, tenant, message.parse().ok()?).ok()?;
             Some(spooled.is_some())
         }
-        [owner, COLLECTION_LINK, id, _] => {
+        [owner, COLLECTION_LINK_PREFIX, id, _] => {
             let key = key(owner, id)?;
             let secret = collection::collection(view, key)
                 .ok()?
                 .and_then(|(row, _)| row.link);
             Some(secret.is_some_and(|secret| collection_link(key, &secret) == name))
         }
-        [owner, FILE_LINK, id, file, _] => {
+        [owner, FILE_LINK_PREFIX, id, file, _] => {
             let key = key(owner, id)?;
             let file = Uid::new(file.parse().ok()?);
             let item = collection::item(view, key, file).ok()?;

@@ -27,7 +27,7 @@ pub trait Holder: Send + Sync {
 /// The registry of the credentials with which this process's open connections have logged in.
 #[derive(Default)]
 pub(crate) struct ConnectionCredentialRegistry {
-    pub(super) entries: Mutex<HashMap<u64, Arc<Entry>>>,
+    pub(super) entries: Mutex<HashMap<u64, Arc<ConnectionCredential>>>,
     pub(super) next_number: AtomicU64,
     /// Notified whenever a new snapshot is published, so that all credentials are checked again.
     pub(crate) changed: Notify,
@@ -45,7 +45,7 @@ impl ConnectionCredentialRegistry {
 }
 
 /// The credential of one open connection.
-pub(super) struct Entry {
+pub(super) struct ConnectionCredential {
     pub(super) credential: CredentialRef,
     pub(super) protocol: Protocol,
     pub(super) holder: Weak<dyn Holder>,
@@ -53,7 +53,7 @@ pub(super) struct Entry {
     pub(super) ended: OnceLock<Ended>,
 }
 
-impl Entry {
+impl ConnectionCredential {
     pub(super) fn check(&self, snapshot: &DirectorySnapshot, now: Timestamp) -> Result<(), Ended> {
         if let Some(ended) = self.ended.get() {
             return Err(*ended);

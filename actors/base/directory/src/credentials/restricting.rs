@@ -135,7 +135,7 @@ impl RestrictionOptions {
     }
 
     /// Fails if an app password with these restrictions could do nothing at all in `protocol`.
-    pub(crate) fn check_use_in(&self, protocol: Protocol) -> Result<(), Problem> {
+    pub(crate) fn check_usable_in_protocol(&self, protocol: Protocol) -> Result<(), Problem> {
         let reads_all = self.read_only && self.folder.is_empty();
         let reads_inbox = reads_all || self.folder.iter().any(|name| name.eq_ignore_ascii_case("INBOX"));
         let opens_folder = reads_all || !self.folder.is_empty() || self.drafts;
@@ -164,11 +164,11 @@ impl RestrictionOptions {
         }
 
         let rights = if self.read_only { READ_RIGHTS } else { WRITE_RIGHTS };
-        let restriction = self.resolve(context, owner, |_| rights).await?;
+        let restriction = self.build_restriction(context, owner, |_| rights).await?;
         Ok(Some(restriction))
     }
 
-    async fn resolve(
+    async fn build_restriction(
         &self,
         context: &AdminContext,
         (tenant, account): (TenantId, AccountId),
@@ -269,14 +269,14 @@ impl TokenRestrictionOptions {
         };
         let organizes = has(McpScope::Organize);
         let rights_to = move |entry: &MailboxEntry| {
-            if organizes && !has_side_effects(entry) {
+            if organizes && !has_side_effects_on_move(entry) {
                 WRITE_RIGHTS
             } else {
                 READ_RIGHTS
             }
         };
 
-        let restriction = implied.resolve(context, owner, rights_to).await?;
+        let restriction = implied.build_restriction(context, owner, rights_to).await?;
         Ok(Some(Restriction {
             mcp: scopes,
             ..restriction
@@ -311,7 +311,7 @@ impl TokenRestrictionOptions {
 
 /// Whether moving mail into or out of this folder has side effects: it eventually deletes the mail, trains the spam filter, or
 /// cancels a scheduled action.
-const fn has_side_effects(entry: &MailboxEntry) -> bool {
+const fn has_side_effects_on_move(entry: &MailboxEntry) -> bool {
     matches!(
         entry.mailbox.special_use,
         Some(SpecialUse::Trash | SpecialUse::Junk | SpecialUse::Scheduled | SpecialUse::Snoozed)
@@ -346,7 +346,8 @@ pub async fn commit_restricted(
 ) -> Result<(), Problem> {
     for _ in 0..MAX_COMMIT_ATTEMPTS {
         let added = credential.clone();
-        let read = context.read(move |store| prepare_addition(&store.snapshot(), tenant, account, added));
+        let read =
+            context.read(move |store| prepare_restriction_write(&store.snapshot(), tenant, account, added));
         let mut batch = vec![Command::Save(read.await?)];
         batch.extend(commands.iter().cloned());
 
@@ -363,7 +364,7 @@ pub async fn commit_restricted(
 
 /// Builds the write that adds a restricted credential to its account's record, and drops the entries of credentials that no longer
 /// exist. Does blocking I/O.
-fn prepare_addition(
+fn prepare_restriction_write(
     view: &View,
     tenant: TenantId,
     account: AccountId,

@@ -59,7 +59,7 @@ impl Rights {
         now: Timestamp,
     ) -> Result<Self, Problem> {
         let rights = Self::unless_overdue(snapshot, credential, now)?;
-        require_factor(snapshot, credential, now)?;
+        require_second_factor_not_overdue(snapshot, credential, now)?;
         Ok(rights)
     }
 
@@ -93,7 +93,7 @@ impl Rights {
         if sessions::remembered_for(snapshot, credential).is_some() {
             return Self::of(snapshot, credential, now);
         }
-        require_factor(snapshot, credential, now)?;
+        require_second_factor_not_overdue(snapshot, credential, now)?;
         Self::granted(snapshot, credential, now)
     }
 
@@ -182,7 +182,7 @@ impl Rights {
         if let CredentialKind::Session { password, .. } = &record.kind
             && let Some(account) = record.grant.account()
         {
-            check_login(snapshot, credential, account, *password)?;
+            check_login_still_valid(snapshot, credential, account, *password)?;
             rights = role_of(snapshot, account).map_or(rights, Self::from);
         }
         Ok(rights)
@@ -191,7 +191,7 @@ impl Rights {
 
 /// Checks that the login which started a web session would still succeed: the password and the passkey are unchanged, and `account
 /// secure` has not run since.
-fn check_login(
+fn check_login_still_valid(
     snapshot: &DirectorySnapshot,
     session: &IndexedCredential,
     account: AccountId,
@@ -231,7 +231,7 @@ fn require(is_true: bool, refusal: &str) -> Result<(), Problem> {
     Ok(())
 }
 
-fn require_factor(
+fn require_second_factor_not_overdue(
     snapshot: &DirectorySnapshot,
     credential: &IndexedCredential,
     now: Timestamp,

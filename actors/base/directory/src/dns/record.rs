@@ -27,7 +27,7 @@ const DMARC_REJECT_TAG: &str = "p=reject";
 pub(super) struct Record {
     name: String,
     kind: Kind,
-    /// The data of the record, in the format that [`Record::published`] returns.
+    /// The data of the record, in the format that [`Record::look_up_published`] returns.
     value: String,
     /// The record in DNS counts as correct if it contains one of these strings as a whole word, between spaces or semicolons. The rest
     /// of the record is up to the administrator.
@@ -67,7 +67,7 @@ impl Kind {
 }
 
 /// Lists the DNS records that a domain needs for the services that this server offers.
-pub(super) fn needed(domain: &Domain, config: &Config, enforcement: Enforcement) -> Vec<Record> {
+pub(super) fn needed_records(domain: &Domain, config: &Config, enforcement: Enforcement) -> Vec<Record> {
     let name = &domain.name;
     let is_receiver = config
         .listeners
@@ -253,7 +253,7 @@ impl Record {
 
     /// Compares this record with the answer of each name server, and returns the row for the report.
     pub(super) async fn check(mut self, lookups: Result<Lookups, DnsError>) -> DnsRow {
-        let looked_up = async { self.look_up(&lookups?).await };
+        let looked_up = async { self.look_up_and_compare(&lookups?).await };
         let (state, detail) = looked_up
             .await
             .unwrap_or_else(|error| (DnsState::NotChecked, Some(error.to_string())));
@@ -272,13 +272,16 @@ impl Record {
         }
     }
 
-    async fn look_up(&mut self, lookups: &Lookups) -> Result<(DnsState, Option<String>), DnsError> {
-        let published = self.published(&lookups.any).await?;
+    async fn look_up_and_compare(
+        &mut self,
+        lookups: &Lookups,
+    ) -> Result<(DnsState, Option<String>), DnsError> {
+        let published = self.look_up_published(&lookups.any).await?;
         self.merge_published_value(&published);
 
         let mut answers = Vec::new();
         for (server, resolver) in &lookups.each {
-            let fault = match self.compare(&self.published(resolver).await?) {
+            let fault = match self.compare(&self.look_up_published(resolver).await?) {
                 (DnsState::Published, _) => None,
                 (state, detail) => Some(detail.unwrap_or_else(|| format!("it is {}", state.text()))),
             };
@@ -303,7 +306,7 @@ impl Record {
     }
 
     /// Looks up the published records that have this record's name, type and purpose.
-    async fn published(&self, resolver: &Resolver) -> Result<Vec<String>, DnsError> {
+    async fn look_up_published(&self, resolver: &Resolver) -> Result<Vec<String>, DnsError> {
         match &self.kind {
             Kind::Mx(domain, _) => {
                 let found = resolver.mx(domain).await?.records.into_iter();

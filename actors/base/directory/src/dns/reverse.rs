@@ -13,7 +13,10 @@ const MAX_CHECKED_IP_ADDRESSES: usize = 8;
 
 /// Checks reverse DNS for a host from which we send mail. Returns a row for each IP address, or one row that says why no address could
 /// be checked.
-pub(super) async fn check(resolver: Result<Resolver, DnsError>, source: MailSource) -> Vec<DnsRow> {
+pub(super) async fn check_reverse_dns(
+    resolver: Result<Resolver, DnsError>,
+    source: MailSource,
+) -> Vec<DnsRow> {
     let host = source.name.as_str();
     let lookup = async {
         let resolver = resolver?;

@@ -24,7 +24,7 @@ impl LoginRecorder {
     /// Records a login with the app password whose hash has this fingerprint. The login does not wait for the write.
     pub fn record_app_password(&self, tenant: TenantId, account: AccountId, password: Fingerprint) {
         let now = self.node.clock.latest();
-        if !self.is_new_in_period((account, password), now) {
+        if !self.remember_login_if_new((account, password), now) {
             return;
         }
 
@@ -34,7 +34,7 @@ impl LoginRecorder {
             reason = "the time must be written even if the session ends right after its login"
         )]
         tokio::spawn(boxed(async move {
-            if let Err(error) = save(&node, tenant, account, password, now).await {
+            if let Err(error) = save_last_use(&node, tenant, account, password, now).await {
                 tracing::warn!(target: "angarium::security", %account, %error, "cannot record the last use of an app password");
             }
         }));
@@ -54,7 +54,7 @@ pub(crate) fn last_uses(
     }
 }
 
-async fn save(
+async fn save_last_use(
     node: &Node,
     tenant: TenantId,
     account: AccountId,
@@ -70,8 +70,8 @@ async fn save(
     }
 
     for _ in 0..MAX_WRITE_ATTEMPTS {
-        let read =
-            node.try_read(move |store| prepare_last_use(&store.snapshot(), tenant, account, password, now));
+        let read = node
+            .try_read(move |store| prepare_last_use_write(&store.snapshot(), tenant, account, password, now));
         let Some(save) = read.await? else {
             return Ok(());
         };
@@ -85,7 +85,7 @@ async fn save(
 
 /// Builds the write that sets the last use of one app password, and drops the times of removed passwords. `None` if the account was
 /// deleted. Does blocking I/O.
-fn prepare_last_use(
+fn prepare_last_use_write(
     view: &View,
     tenant: TenantId,
     account: AccountId,

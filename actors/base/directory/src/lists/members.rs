@@ -103,7 +103,7 @@ async fn add_members(
 ) -> Result<Notes, Problem> {
     loop {
         let members = missing_members(&context, &list, &wanted).await?;
-        let mut batch = vec![list.revision_command(list.settings.clone())];
+        let mut batch = vec![list.update_settings_command(list.settings.clone())];
         for member in members.iter().take(MAX_BATCH - 1) {
             batch.push(Command::Save(list.saving(member)?));
         }

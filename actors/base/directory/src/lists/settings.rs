@@ -22,7 +22,7 @@ use store::{
 
 use super::{KnownList, propose_all};
 use crate::{
-    addresses::{check_new_alias, check_target, commit_address, note_unknown_targets},
+    addresses::{check_new_alias, check_target, commit_new_address, warn_of_unknown_targets},
     argument, commit,
     listing::{AddressSource, Listing},
     snapshot::index::AddressKind,
@@ -124,14 +124,15 @@ impl Operation for MailingListAdd {
             .undone_by(format!("mailing-list delete {address}"));
         let work_context = context.clone();
         let work = async move {
-            let mut notes = note_unknown_targets(&work_context, &address, after.moderators.clone()).await?;
+            let mut notes =
+                warn_of_unknown_targets(&work_context, &address, after.moderators.clone()).await?;
             let set = SetList {
                 tenant,
                 address: address.clone(),
                 before: None,
                 after,
             };
-            commit_address(&work_context, Command::SetList(Box::new(set)), &address).await?;
+            commit_new_address(&work_context, Command::SetList(Box::new(set)), &address).await?;
 
             if crate::discovery::web_host(&work_context.config()).is_none() {
                 let note = "members can unsubscribe only by mail: one-click needs web.url, or a public web listener with TLS";
@@ -178,9 +179,9 @@ impl Operation for MailingListSet {
             ));
         }
 
-        let notes = note_unknown_targets(context, address, after.moderators.clone()).await?;
+        let notes = warn_of_unknown_targets(context, address, after.moderators.clone()).await?;
         let work_context = context.clone();
-        let command = list.revision_command(after);
+        let command = list.update_settings_command(after);
         let work = async move {
             commit(&work_context, command).await?;
             Ok(notes)
@@ -220,7 +221,7 @@ impl Operation for MailingListDelete {
                 .iter()
                 .map(|member| list.removal(member_number(&member.address)));
             propose_all(&work_context, removals.collect()).await?;
-            let has_no_new_members = list.revision_command(list.settings.clone());
+            let has_no_new_members = list.update_settings_command(list.settings.clone());
             let KnownList { tenant, address, .. } = list;
             let delete = Command::DeleteAlias(DeleteAlias { tenant, address });
             commit(
@@ -295,7 +296,7 @@ impl Operation for MailingListList {
                         settings: *settings,
                     };
                     if let Some(number) = member
-                        && saved(&view, &LIST_MEMBERS, tenant, &list.member_name(number))?.is_none()
+                        && saved(&view, &LIST_MEMBERS, tenant, &list.member_record_name(number))?.is_none()
                     {
                         return Ok(None);
                     }

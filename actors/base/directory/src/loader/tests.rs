@@ -11,7 +11,7 @@ use store::{
 use super::*;
 use crate::{
     Resolution,
-    snapshot::incomplete::Certainty,
+    snapshot::incomplete::RecordAvailability,
     tests::{
         OTHER, account, address, create_account, create_alias, create_domain, create_tenant, described, name,
     },
@@ -89,14 +89,15 @@ impl Loading {
         self.backlog = LoadingBacklog::new(&self.fixture.store, &mut self.snapshot).unwrap();
     }
 
-    fn step(&mut self) -> bool {
-        self.backlog.step(&self.fixture.store, &mut self.snapshot)
+    fn load_next_batch(&mut self) -> bool {
+        self.backlog
+            .load_next_batch(&self.fixture.store, &mut self.snapshot)
     }
 
-    fn look_up(&mut self, question: impl Fn(&DirectorySnapshot) -> Certainty) {
-        while let Certainty::Needs(tenant, lookup) = question(&self.snapshot) {
+    fn look_up(&mut self, question: impl Fn(&DirectorySnapshot) -> RecordAvailability) {
+        while let RecordAvailability::Needs(tenant, lookup) = question(&self.snapshot) {
             self.snapshot
-                .look_up(&self.fixture.store.snapshot(), tenant, lookup)
+                .load_on_demand(&self.fixture.store.snapshot(), tenant, lookup)
                 .unwrap();
         }
     }
@@ -106,7 +107,7 @@ impl Loading {
     }
 
     fn finish_and_compare(&mut self) {
-        while self.step() {}
+        while self.load_next_batch() {}
         assert!(self.snapshot.is_complete());
 
         let accounts = Vec::from_iter((3..13).map(account));
@@ -156,7 +157,7 @@ async fn after_each_step_an_answer_is_right_or_temporary() {
             let before = loading.snapshot.clone();
             assert_eq!(before.resolve(&to), Resolution::Unreadable, "{to}");
 
-            loading.look_up(|snapshot| snapshot.certainty_of_address(&to));
+            loading.look_up(|snapshot| snapshot.record_availability_for_address(&to));
             let expected = if can_be_looked_up {
                 whole.resolve(&to)
             } else {
@@ -169,7 +170,7 @@ async fn after_each_step_an_answer_is_right_or_temporary() {
             loading.snapshot.resolve(&address("a@far.example")),
             Resolution::Foreign
         );
-        assert!(loading.step());
+        assert!(loading.load_next_batch());
     }
     loading.finish_and_compare();
 }
@@ -178,7 +179,7 @@ async fn after_each_step_an_answer_is_right_or_temporary() {
 async fn a_small_tenant_does_not_wait_for_a_large_one() {
     let mut loading = Loading::new().await;
     while !loading.snapshot.is_loaded(OTHER) {
-        assert!(loading.step());
+        assert!(loading.load_next_batch());
     }
     assert!(!loading.snapshot.is_loaded(DEFAULT_TENANT));
     assert_eq!(
@@ -193,14 +194,14 @@ async fn a_login_is_known_only_with_its_second_factor() {
     let change = Change::Account(DEFAULT_TENANT, account(3));
     loading
         .backlog
-        .apply(&loading.fixture.store, &mut loading.snapshot, &[change])
+        .apply_changes(&loading.fixture.store, &mut loading.snapshot, &[change])
         .unwrap();
     assert!(loading.snapshot.login(BOB).is_some());
     assert!(!loading.snapshot.knows_login(BOB));
 
-    loading.look_up(|snapshot| snapshot.certainty_of_login(BOB));
+    loading.look_up(|snapshot| snapshot.record_availability_for_login(BOB));
     // Another tenant's queue asks for the sender of a message.
-    loading.look_up(|snapshot| snapshot.certainty_of_account(OTHER, account(3)));
+    loading.look_up(|snapshot| snapshot.record_availability_for_account(OTHER, account(3)));
     assert!(loading.snapshot.knows_login(BOB) && loading.snapshot.login(BOB).is_some());
     assert!(loading.snapshot.needs_app_password(account(3), Timestamp::EPOCH));
 }
@@ -210,7 +211,7 @@ async fn a_change_between_any_two_steps_is_kept() {
     for steps in 0..12 {
         let mut loading = Loading::new().await;
         for _ in 0..steps {
-            loading.step();
+            loading.load_next_batch();
         }
 
         loading.commit(delete_info()).await;
@@ -221,7 +222,7 @@ async fn a_change_between_any_two_steps_is_kept() {
         ];
         loading
             .backlog
-            .apply(&loading.fixture.store, &mut loading.snapshot, &changes)
+            .apply_changes(&loading.fixture.store, &mut loading.snapshot, &changes)
             .unwrap();
         loading.finish_and_compare();
     }
@@ -232,9 +233,9 @@ async fn missed_changes_are_found_and_known_accounts_stay_meanwhile() {
     for steps in 0..12 {
         let mut loading = Loading::new().await;
         for _ in 0..steps {
-            loading.step();
+            loading.load_next_batch();
         }
-        loading.look_up(|snapshot| snapshot.certainty_of_login(LOGIN));
+        loading.look_up(|snapshot| snapshot.record_availability_for_login(LOGIN));
         for command in [
             delete_info(),
             suspend_bob(),
@@ -250,7 +251,7 @@ async fn missed_changes_are_found_and_known_accounts_stay_meanwhile() {
 
         loading.begin();
         assert!(!loading.snapshot.knows_login(LOGIN));
-        while loading.step() {
+        while loading.load_next_batch() {
             assert_eq!(
                 loading.snapshot.tenant(loading.fixture.account),
                 Some(DEFAULT_TENANT)
@@ -272,11 +273,11 @@ async fn a_tenant_is_served_while_it_is_read_again() {
         loading.snapshot.resolve(&address("new@tenant.example")),
         Resolution::Unreadable
     );
-    loading.look_up(|snapshot| snapshot.certainty_of_login(BOB));
+    loading.look_up(|snapshot| snapshot.record_availability_for_login(BOB));
     assert!(loading.snapshot.login(BOB).is_none());
 
     let caught = address("anyone@example.org");
-    while loading.step() {
+    while loading.load_next_batch() {
         assert!(loading.snapshot.is_loaded(DEFAULT_TENANT));
         assert_eq!(loading.snapshot.resolve(&caught), before.resolve(&caught));
     }
@@ -310,7 +311,7 @@ async fn a_tenant_whose_names_are_lost_is_served() {
     loading.begin();
 
     let carol = address("carol@tenant.example");
-    loading.look_up(|snapshot| snapshot.certainty_of_address(&carol));
+    loading.look_up(|snapshot| snapshot.record_availability_for_address(&carol));
     assert!(matches!(loading.snapshot.resolve(&carol), Resolution::Local(..)));
     loading.finish_and_compare();
 }
@@ -342,7 +343,7 @@ async fn an_unreadable_record_hides_no_other() {
         let mut loading = Loading::new().await;
         loading.disk.fail_on(key);
         loading.begin();
-        while loading.step() {}
+        while loading.load_next_batch() {}
 
         let expected = loading.read_at_once();
         let accounts = Vec::from_iter((3..12).map(account));

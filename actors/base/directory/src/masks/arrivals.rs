@@ -20,7 +20,7 @@ use store::{
 };
 
 use super::{
-    changes::save_all,
+    changes::commit_with_retries,
     conversations::{Conversation, ConversationRecords},
     find, id, is_sender_outside_site, record_name, site_host, untagged,
 };
@@ -108,11 +108,16 @@ impl MaskArrival {
             fields += &format!("X-Angarium-Passed-On: {site}\r\n");
         }
 
-        save_all(node, move |view| self.saves(view, tenant, account)).await?;
+        commit_with_retries(node, move |view| self.prepare_writes(view, tenant, account)).await?;
         Ok(fields)
     }
 
-    fn saves(&self, view: &View, tenant: TenantId, account: AccountId) -> Result<Vec<Save>, Problem> {
+    fn prepare_writes(
+        &self,
+        view: &View,
+        tenant: TenantId,
+        account: AccountId,
+    ) -> Result<Vec<Save>, Problem> {
         let Some(mut saves) = self.conversation.saves(view, tenant, account)? else {
             return Ok(Vec::new());
         };

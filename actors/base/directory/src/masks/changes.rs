@@ -33,7 +33,7 @@ const MAX_MASKS_EVER: u32 = 100_000;
 const MAX_PREFIX_BYTES: usize = 64;
 /// The prefix of a new masked address is cut to this many bytes, so that the local part stays within 64 bytes with its random code
 /// and a `+tag`.
-const USED_PREFIX_BYTES: usize = 32;
+const TRUNCATED_PREFIX_BYTES: usize = 32;
 /// The most bytes in each of the site, the description and the URL of a masked address.
 pub const MAX_TEXT_BYTES: usize = 500;
 /// The most attempts to commit a change of masked addresses. An attempt fails only because a concurrent change has succeeded.
@@ -130,7 +130,7 @@ pub async fn add(
 
     let settings = patch.applied_to(&MaskSettings::default())?;
     let mut prefix = choose_prefix(prefix, &settings.site)?;
-    prefix.truncate(USED_PREFIX_BYTES);
+    prefix.truncate(TRUNCATED_PREFIX_BYTES);
     let mask = Mask {
         address: message::mask::address(&prefix, rand::random(), domain)?,
         settings,
@@ -162,7 +162,7 @@ pub async fn add(
     let node = context.node.clone();
     let work = async move {
         let new = mask.clone();
-        save_all(&node, move |view| {
+        commit_with_retries(&node, move |view| {
             prepare_creation(view, tenant, owner, &new, limit)
         })
         .await?;
@@ -304,7 +304,7 @@ pub async fn update(
     let node = context.node.clone();
     let id = id.to_owned();
     let work = async move {
-        save_all(&node, move |view| {
+        commit_with_retries(&node, move |view| {
             let old = find(view, tenant, owner, &id)?.ok_or_else(not_found)?;
             let new = Mask {
                 settings: patch.applied_to(&old.settings)?,
@@ -342,7 +342,7 @@ fn command_line(verb: &str, account: &FoundAccount, mask: &EmailAddress) -> Stri
 }
 
 /// Commits the writes that `prepare` returns, in one batch. If a record was changed meanwhile, calls `prepare` again and retries.
-pub(super) async fn save_all(
+pub(super) async fn commit_with_retries(
     node: &Node,
     prepare: impl Fn(&View) -> Result<Vec<Save>, Problem> + Clone + Send + Sync + 'static,
 ) -> Result<(), Problem> {

@@ -115,9 +115,9 @@ impl Conversation {
             .filter_map(split_field)
             .find(|(name, _)| name == b"subject");
         Self {
-            ids: HeaderIds::of(header),
+            ids: HeaderIds::parse_header(header),
             subject: subject
-                .map(|(_, value)| Subject::of_value(value))
+                .map(|(_, value)| Subject::parse_field_value(value))
                 .unwrap_or_default(),
             parts: MimePartReferences::default(),
         }
@@ -127,7 +127,7 @@ impl Conversation {
     /// in their header.
     #[must_use]
     pub fn with_parts(mut self, message: &[u8]) -> Self {
-        self.parts = MimePartReferences::of(message);
+        self.parts = MimePartReferences::collect_from_message(message);
         self
     }
 

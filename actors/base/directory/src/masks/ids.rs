@@ -20,7 +20,7 @@ pub(super) struct HeaderIds {
 
 impl HeaderIds {
     /// Parses the header section of a message. `header` may include the beginning of the body, which is ignored.
-    pub(super) fn of(header: &[u8]) -> Self {
+    pub(super) fn parse_header(header: &[u8]) -> Self {
         let mut found = Self::default();
         for (name, field) in named_fields(header) {
             let list = match name.to_ascii_lowercase().as_slice() {
@@ -76,7 +76,7 @@ mod tests {
             " <a@x>\r\n b@x",
             " =?utf-8?q?=3Cb=40?=\r\n =?utf-8?q?x=3E?=",
         ] {
-            let ids = HeaderIds::of(format!("References:{value}\r\n\r\n").as_bytes());
+            let ids = HeaderIds::parse_header(format!("References:{value}\r\n\r\n").as_bytes());
             assert_eq!(ids.references.last().unwrap(), b"b@x", "{value}");
         }
     }

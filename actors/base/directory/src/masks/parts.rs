@@ -30,7 +30,7 @@ pub(super) struct MimePartReferences {
 
 impl MimePartReferences {
     /// Collects the references in a message. `message` may be only the beginning of the message.
-    pub(super) fn of(message: &[u8]) -> Self {
+    pub(super) fn collect_from_message(message: &[u8]) -> Self {
         let mut named = Self::default();
         for part in &Structure::of(message).parts {
             let end = message.len().min(part.body_end as usize);
@@ -39,17 +39,17 @@ impl MimePartReferences {
             if matches!(part.kind, PartKind::Message(_)) {
                 named.originals.extend(MessageIds::of(body).own);
             } else if part.media.sub().ends_with("disposition-notification") {
-                named.read_receipt(&decode::body(&part.encoding, body));
+                named.collect_from_read_receipt(&decode::body(&part.encoding, body));
             } else if is_calendar(part) {
-                named.read_calendar(&decode::text(part, body));
+                named.collect_from_calendar(&decode::text(part, body));
             } else if part.media.as_str().starts_with("message/") || has_extension(part, ".eml") {
                 named
                     .originals
                     .extend(MessageIds::of(&decode::body(&part.encoding, body)).own);
             } else if part.media.as_str() == "text/plain" {
-                named.read_text(&decode::text(part, body));
+                named.collect_quoted_masks(&decode::text(part, body));
             } else if part.media.as_str() == "text/html" {
-                named.read_text(&html_to_text(&decode::text(part, body)));
+                named.collect_quoted_masks(&html_to_text(&decode::text(part, body)));
             }
         }
 
@@ -58,7 +58,7 @@ impl MimePartReferences {
     }
 
     /// Collects the Original-Message-ID from the fields of a read receipt. RFC 8098 §3.2.5
-    fn read_receipt(&mut self, fields: &[u8]) {
+    fn collect_from_read_receipt(&mut self, fields: &[u8]) {
         for (name, value) in decode::fields(fields) {
             if name == b"original-message-id" {
                 let field = format!("Message-ID: {value}");
@@ -70,7 +70,7 @@ impl MimePartReferences {
     /// Collects the masked addresses in a quoted header. An inline forward quotes the original's header as consecutive labelled
     /// lines, with the author's address before the recipient's. A single line such as `Login: …` is the user's own text, and is
     /// ignored.
-    fn read_text(&mut self, text: &str) {
+    fn collect_quoted_masks(&mut self, text: &str) {
         let unfolded = text.replace('\r', "").replace("\n\t", " ").replace("\n ", " ");
         let mut follows_author = false;
 
@@ -97,7 +97,7 @@ impl MimePartReferences {
         }
     }
 
-    fn read_calendar(&mut self, text: &str) {
+    fn collect_from_calendar(&mut self, text: &str) {
         let unfolded = text.replace('\r', "").replace("\n ", "").replace("\n\t", "");
         for (name, value) in unfolded.lines().filter_map(|line| line.split_once(':')) {
             let name = name

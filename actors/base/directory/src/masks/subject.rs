@@ -30,7 +30,7 @@ pub(super) struct Subject {
 }
 
 impl Subject {
-    pub(super) fn of_value(value: &[u8]) -> Self {
+    pub(super) fn parse_field_value(value: &[u8]) -> Self {
         let text = header_value(value).to_lowercase();
         let mut subject = Self::default();
         let mut characters = text.chars().peekable();
@@ -102,7 +102,7 @@ mod tests {
             "Re: Fwd: call at 10:00",
             "[a@b.example: Call at 10:00]\r\n",
         ] {
-            assert_eq!(Subject::of_value(text.as_bytes()).topic(), "callat10:00");
+            assert_eq!(Subject::parse_field_value(text.as_bytes()).topic(), "callat10:00");
         }
     }
 
@@ -120,7 +120,7 @@ mod tests {
             ("Order", false),
         ] {
             assert_eq!(
-                Subject::of_value(text.as_bytes()).has_answer_prefix(),
+                Subject::parse_field_value(text.as_bytes()).has_answer_prefix(),
                 is_answer,
                 "{text}"
             );

@@ -104,7 +104,7 @@ impl DirectorySnapshot {
     }
 
     pub(super) fn index_profile(&mut self, tenant: TenantId, account: AccountId, profile: &Profile) {
-        self.count_name(tenant, profile, 1);
+        self.adjust_name_count(tenant, profile, 1);
         for group in &profile.groups {
             let members = self.members.get(group).cloned().unwrap_or_default();
             self.members.insert_mut(*group, members.insert(account));
@@ -115,7 +115,7 @@ impl DirectorySnapshot {
     }
 
     pub(super) fn unindex_profile(&mut self, tenant: TenantId, account: AccountId, profile: &Profile) {
-        self.count_name(tenant, profile, -1);
+        self.adjust_name_count(tenant, profile, -1);
         for group in &profile.groups {
             match self.members.get(group).map(|members| members.remove(&account)) {
                 Some(members) if !members.is_empty() => self.members.insert_mut(*group, members),

@@ -56,8 +56,8 @@ pub(crate) enum Lookup {
 
 /// Whether the snapshot has all records that are needed to answer a question, such as where mail for an address goes.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Certainty {
-    Certain,
+pub(crate) enum RecordAvailability {
+    Loaded,
     /// The answer needs records of this tenant that are not loaded yet. Read them with this [`Lookup`], and then ask again.
     Needs(TenantId, Lookup),
     NeedsWholeTenant,
@@ -136,22 +136,26 @@ impl DirectorySnapshot {
 
     /// Which records must be read next, in a tenant that is still loading, to serve `lookup`: the tenant's own plan and rules come
     /// first, and then the records of `lookup` itself. `None` if both have been read, or the tenant is loaded and up to date.
-    fn missing_lookup(&self, tenant: TenantId, lookup: Lookup) -> Option<Certainty> {
+    fn next_needed_lookup(&self, tenant: TenantId, lookup: Lookup) -> Option<RecordAvailability> {
         let made = self.incomplete.get(&tenant)?;
         let lacking = [Lookup::Tenant, lookup]
             .into_iter()
             .find(|needed| !made.contains(needed))?;
-        Some(Certainty::Needs(tenant, lacking))
+        Some(RecordAvailability::Needs(tenant, lacking))
     }
 
-    pub(crate) fn certainty_of_account(&self, tenant: TenantId, account: AccountId) -> Certainty {
-        self.missing_lookup(tenant, Lookup::Account(account))
-            .unwrap_or(Certainty::Certain)
+    pub(crate) fn record_availability_for_account(
+        &self,
+        tenant: TenantId,
+        account: AccountId,
+    ) -> RecordAvailability {
+        self.next_needed_lookup(tenant, Lookup::Account(account))
+            .unwrap_or(RecordAvailability::Loaded)
     }
 
     /// Whether the snapshot can decide if a token or session is valid. A credential is valid only while everybody in its chain of
     /// creators keeps their rights, and those creators may belong to other tenants.
-    pub(crate) fn certainty_of_credential(&self, id: &str) -> Certainty {
+    pub(crate) fn record_availability_for_credential(&self, id: &str) -> RecordAvailability {
         let mut needed = Vec::new();
         let mut next = self.access.credentials.get(id);
         while let Some(credential) = next.take() {
@@ -168,19 +172,19 @@ impl DirectorySnapshot {
 
         let lacking = needed
             .into_iter()
-            .find_map(|(tenant, lookup)| self.missing_lookup(tenant, lookup));
-        lacking.unwrap_or(Certainty::Certain)
+            .find_map(|(tenant, lookup)| self.next_needed_lookup(tenant, lookup));
+        lacking.unwrap_or(RecordAvailability::Loaded)
     }
 
     /// Whether the snapshot has all records for a login with this name: [`Self::login`] gives the right answer, and a mail client
     /// would see all mailboxes that are shared with the account.
     pub fn knows_login(&self, name: &str) -> bool {
-        self.certainty_of_login(name) == Certainty::Certain
+        self.record_availability_for_login(name) == RecordAvailability::Loaded
     }
 
-    pub(crate) fn certainty_of_login(&self, name: &str) -> Certainty {
+    pub(crate) fn record_availability_for_login(&self, name: &str) -> RecordAvailability {
         let Some(tenant) = self.incomplete_tenant_of(name) else {
-            return Certainty::Certain;
+            return RecordAvailability::Loaded;
         };
 
         let mut needed = vec![Lookup::Address(name.to_owned())];
@@ -188,7 +192,7 @@ impl DirectorySnapshot {
         // A renamed account can log in with its former address.
         if let Some(AddressOwner::Alias(targets)) = owner
             && let [target] = targets.as_slice()
-            && self.own_domain(tenant, target).is_some()
+            && self.domain_in_tenant(tenant, target).is_some()
         {
             needed.push(Lookup::Address(target.lookup_key()));
             owner = self.addresses.get(&target.lookup_key());
@@ -199,50 +203,54 @@ impl DirectorySnapshot {
 
         let lacking = needed
             .into_iter()
-            .find_map(|lookup| self.missing_lookup(tenant, lookup));
-        lacking.unwrap_or(Certainty::Certain)
+            .find_map(|lookup| self.next_needed_lookup(tenant, lookup));
+        lacking.unwrap_or(RecordAvailability::Loaded)
     }
 
     /// Whether the snapshot has every alias and account that mail for an address passes through.
-    pub(crate) fn certainty_of_address(&self, address: &EmailAddress) -> Certainty {
+    pub(crate) fn record_availability_for_address(&self, address: &EmailAddress) -> RecordAvailability {
         if self.is_complete() {
-            return Certainty::Certain;
+            return RecordAvailability::Loaded;
         }
         let Some(tenant) = self.incomplete_tenant_of(&address.lookup_key()) else {
-            return Certainty::Certain;
+            return RecordAvailability::Loaded;
         };
 
-        match self.certainty_of_targets(tenant, address) {
-            Certainty::NeedsWholeTenant if self.is_loaded(tenant) => Certainty::Certain,
+        match self.record_availability_for_targets(tenant, address) {
+            RecordAvailability::NeedsWholeTenant if self.is_loaded(tenant) => RecordAvailability::Loaded,
             certainty => certainty,
         }
     }
 
-    fn certainty_of_targets(&self, tenant: TenantId, address: &EmailAddress) -> Certainty {
+    fn record_availability_for_targets(
+        &self,
+        tenant: TenantId,
+        address: &EmailAddress,
+    ) -> RecordAvailability {
         let mut waiting = vec![address];
         for _ in 0..MAX_FOLLOWED_ADDRESSES {
             let Some(address) = waiting.pop() else {
-                return Certainty::Certain;
+                return RecordAvailability::Loaded;
             };
-            if self.own_domain(tenant, address).is_none() {
+            if self.domain_in_tenant(tenant, address).is_none() {
                 continue;
             }
 
             match self.find_owner_if_loaded(tenant, address) {
                 Ok(AddressOwner::Alias(targets)) => waiting.extend(targets),
                 Ok(AddressOwner::Account(account)) => {
-                    if let Some(lacking) = self.missing_lookup(tenant, Lookup::Account(*account)) {
+                    if let Some(lacking) = self.next_needed_lookup(tenant, Lookup::Account(*account)) {
                         return lacking;
                     }
                     if self.group(*account).is_some() {
-                        return Certainty::NeedsWholeTenant;
+                        return RecordAvailability::NeedsWholeTenant;
                     }
                 }
-                Ok(AddressOwner::List(_)) => return Certainty::NeedsWholeTenant,
+                Ok(AddressOwner::List(_)) => return RecordAvailability::NeedsWholeTenant,
                 Err(lacking) => return lacking,
             }
         }
-        Certainty::NeedsWholeTenant
+        RecordAvailability::NeedsWholeTenant
     }
 
     /// Finds the account, alias or list that has an address while its tenant may still be loading. The error says which records must be
@@ -251,23 +259,28 @@ impl DirectorySnapshot {
         &self,
         tenant: TenantId,
         address: &EmailAddress,
-    ) -> Result<&AddressOwner, Certainty> {
+    ) -> Result<&AddressOwner, RecordAvailability> {
         for form in [address.clone()].into_iter().chain(self.without_tags(address)) {
             let key = form.lookup_key();
             let owner = self.addresses.get(&key);
-            if let Some(lacking) = self.missing_lookup(tenant, Lookup::Address(key)) {
+            if let Some(lacking) = self.next_needed_lookup(tenant, Lookup::Address(key)) {
                 return Err(lacking);
             }
             if let Some(owner) = owner {
                 return Ok(owner);
             }
         }
-        Err(Certainty::NeedsWholeTenant)
+        Err(RecordAvailability::NeedsWholeTenant)
     }
 
     /// Reads the records of a lookup into the snapshot. Later changes keep these records up to date. After an error the snapshot
     /// must be discarded. Does blocking I/O.
-    pub(crate) fn look_up(&mut self, view: &View, tenant: TenantId, lookup: Lookup) -> Result<(), Problem> {
+    pub(crate) fn load_on_demand(
+        &mut self,
+        view: &View,
+        tenant: TenantId,
+        lookup: Lookup,
+    ) -> Result<(), Problem> {
         let changes = match &lookup {
             Lookup::Tenant => vec![
                 Change::Tenant(tenant),

@@ -20,13 +20,15 @@ use message::{AccountId, TenantId};
 use rpds::HashTrieMapSync;
 
 pub use self::accounts::{AccountSet, FactorCounts};
-use self::{address_list::AddressList, credentials::CredentialSet, references::References, visits::Visits};
-pub(crate) use self::{addresses::AddressKind, sorted_set::SortedSet, visits::CountedMap};
+use self::{
+    address_list::AddressList, credentials::CredentialSet, references::ReverseIndex, visits::VisitCounter,
+};
+pub(crate) use self::{addresses::AddressKind, sorted_set::SortedSet, visits::VisitCountingMap};
 use super::DirectorySnapshot;
 
 /// Whether index entries are added or removed. One function does both for each kind of record, so that the two cannot disagree.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Edit {
+pub(crate) enum IndexEdit {
     Add,
     Remove,
 }
@@ -34,11 +36,11 @@ pub(crate) enum Edit {
 #[derive(Clone, Default)]
 pub(super) struct Indexes {
     tenants: HashTrieMapSync<TenantId, TenantIndex>,
-    references: References,
+    references: ReverseIndex,
     /// The index of tokens and sessions: pairs of a category, such as "created by this account", and the id of a credential in that
     /// category.
     credentials: SortedSet<(CredentialSet, String)>,
-    pub(super) visits: Visits,
+    pub(super) visits: VisitCounter,
 }
 
 #[derive(Clone, Default)]
@@ -76,7 +78,7 @@ impl Indexes {
 impl DirectorySnapshot {
     /// How many entries of the directory's indexes have been iterated over so far, counted across this snapshot and its predecessors. A
     /// jump reveals a request that scans the whole directory.
-    pub(crate) fn visited(&self) -> usize {
+    pub(crate) fn visited_index_entries(&self) -> usize {
         self.index.visits.total() + self.accounts.visits.total() + self.addresses.visits.total()
     }
 }

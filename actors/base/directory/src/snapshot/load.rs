@@ -27,8 +27,8 @@ use store::{
 };
 
 use super::{
-    AccessIndex, Credentials, DirectoryAccount, DirectoryDomain, DirectorySnapshot, DirectoryTenant, KeyCell,
-    account_reader::AccountReader, index::Edit,
+    AccessIndex, Credentials, DirectoryAccount, DirectoryDomain, DirectorySnapshot, DirectoryTenant,
+    DkimKeyCache, account_reader::AccountReader, index::IndexEdit,
 };
 
 /// How many changes have their records preloaded from the store in one batch.
@@ -168,7 +168,7 @@ impl DirectorySnapshot {
             Change::Domain(_, name) => {
                 let domain = directory::find_domain(view, name)?;
                 if domain.is_none() {
-                    self.index_catch_all(Edit::Remove, name);
+                    self.index_catch_all(IndexEdit::Remove, name);
                     self.domains.remove_mut(name);
                 }
                 domain.map(|(tenant, domain)| DirectoryRecord::Domain(tenant, domain))
@@ -243,11 +243,11 @@ impl DirectorySnapshot {
         let domain = DirectoryDomain {
             tenant,
             catch_all,
-            keys: KeyCell::default(),
+            keys: DkimKeyCache::default(),
         };
-        self.index_catch_all(Edit::Remove, &name);
+        self.index_catch_all(IndexEdit::Remove, &name);
         self.domains.insert_mut(name.clone(), domain);
-        self.index_catch_all(Edit::Add, &name);
+        self.index_catch_all(IndexEdit::Add, &name);
     }
 
     pub(super) fn insert_account(&mut self, id: AccountId, account: DirectoryAccount) {
@@ -262,7 +262,7 @@ impl DirectorySnapshot {
         self.ldap_passwords += usize::from(account.has_ldap_password());
         self.index_profile(account.tenant, id, &account.profile);
         self.accounts.insert_mut(id, account);
-        self.index_account(Edit::Add, id);
+        self.index_account(IndexEdit::Add, id);
     }
 
     fn remove_account(&mut self, id: AccountId) {
@@ -277,7 +277,7 @@ impl DirectorySnapshot {
         self.imported_hashes -= usize::from(account.has_imported_hash());
         self.ldap_passwords -= usize::from(account.has_ldap_password());
         self.unindex_profile(account.tenant, id, &account.profile);
-        self.index_account(Edit::Remove, id);
+        self.index_account(IndexEdit::Remove, id);
         self.accounts.remove_mut(&id);
     }
 }

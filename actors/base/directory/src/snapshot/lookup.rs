@@ -7,7 +7,7 @@ use store::record::directory::AddressOwner;
 use super::DirectorySnapshot;
 
 /// The most tag separators at which a local part is cut while looking for its owner.
-const MAX_SEPARATORS: usize = 8;
+const MAX_TAG_SEPARATORS: usize = 8;
 
 impl DirectorySnapshot {
     /// Finds the owner of an address, for delivery and for sending, and the address under which the owner was found. The address is
@@ -42,7 +42,7 @@ impl DirectorySnapshot {
         let base = address.base();
         let local = base.local().as_str();
         let ends = local.rmatch_indices(|c| self.other_separators.contains(c));
-        let shorter = ends.take(MAX_SEPARATORS).filter_map(|(end, _)| {
+        let shorter = ends.take(MAX_TAG_SEPARATORS).filter_map(|(end, _)| {
             let local = LocalPart::from_content(local.get(..end)?).ok()?;
             EmailAddress::new(local, address.domain().clone()).ok()
         });
@@ -109,8 +109,9 @@ impl DirectorySnapshot {
             .name()
             .and_then(|name| self.tenant_of_domain(name));
         keys.filter(|key| {
-            EmailAddress::parse_utf8(key)
-                .is_ok_and(|address| tenant.is_some_and(|tenant| self.own_domain(tenant, &address).is_some()))
+            EmailAddress::parse_utf8(key).is_ok_and(|address| {
+                tenant.is_some_and(|tenant| self.domain_in_tenant(tenant, &address).is_some())
+            })
         })
         .collect()
     }

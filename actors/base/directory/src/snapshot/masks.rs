@@ -65,7 +65,7 @@ impl DirectorySnapshot {
     /// Like [`Self::masking_in`], but does not hide other masked addresses or connected accounts, which only the store knows. This
     /// function remains only because it is part of the released API.
     pub fn masking(&self, mask: &EmailAddress, accounts: &[AccountId]) -> Masking {
-        Arc::new(self.clone()).masking_with(None, mask, accounts)
+        Arc::new(self.clone()).build_masking(None, mask, accounts)
     }
 
     /// Builds a [`Masking`], which hides the real addresses of `accounts` in outgoing mail by replacing them with the masked
@@ -88,11 +88,11 @@ impl DirectorySnapshot {
             }
         }
         Ok(self
-            .masking_with(Some(store.clone()), mask, accounts)
+            .build_masking(Some(store.clone()), mask, accounts)
             .hiding(&connected))
     }
 
-    fn masking_with(
+    fn build_masking(
         self: &Arc<Self>,
         store: Option<Store>,
         mask: &EmailAddress,

@@ -39,7 +39,7 @@ impl DirectorySnapshot {
         self.is_loaded(tenant) || hash_full_name(name).is_none() || self.has_person_named(tenant, name)
     }
 
-    pub(super) fn count_name(&mut self, tenant: TenantId, profile: &Profile, change: i32) {
+    pub(super) fn adjust_name_count(&mut self, tenant: TenantId, profile: &Profile, change: i32) {
         let Some(shape) = hash_full_name(&profile.name).filter(|_| profile.group.is_none()) else {
             return;
         };

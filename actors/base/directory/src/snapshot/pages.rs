@@ -79,7 +79,7 @@ impl DirectorySnapshot {
     /// loading each tenant. Needs only the main database. Does blocking I/O.
     pub(crate) fn begin_loading(&mut self, store: &Store, view: &View) -> Vec<TenantCursor> {
         self.unreadable = 0;
-        self.forget_access_without_account();
+        self.forget_roles_and_factors_without_account();
         let mut earlier = self.keys_by_tenant();
 
         let of_server = earlier.remove(&SYSTEM_TENANT).unwrap_or_default();
@@ -221,7 +221,7 @@ impl DirectorySnapshot {
 
     /// Removes the roles and second factors whose account is not in the snapshot. An interrupted load leaves such entries behind.
     /// Loading a tenant again would not remove them, because their tenant is unknown.
-    fn forget_access_without_account(&mut self) {
+    fn forget_roles_and_factors_without_account(&mut self) {
         let before = self.access.clone();
         for account in before.roles.keys().chain(before.second_factors.iter()) {
             if !self.accounts.contains_key(account) {

@@ -13,12 +13,12 @@ const AVERAGE_PART_RECIPIENTS: usize = MAX_RECIPIENTS / 2;
 
 /// One part of the recipients of a large alias or group: part `number` of `count`, starting at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Part {
+pub(super) struct RecipientListPart {
     number: u32,
     count: u32,
 }
 
-impl Part {
+impl RecipientListPart {
     /// Splits an alias or group with this many recipients into parts, and returns the address of each, such as
     /// `staff+part-3-of-7@example.org`. `None` if the local part would become too long.
     pub(super) fn addresses(whole: &EmailAddress, recipients: usize) -> Option<Vec<EmailAddress>> {
@@ -34,7 +34,7 @@ impl Part {
 
     /// Parses an address such as `staff+part-3-of-7@example.org` into `staff@example.org` and the part 3 of 7. `None` for any other
     /// address.
-    pub(super) fn of(address: &EmailAddress) -> Option<(EmailAddress, Self)> {
+    pub(super) fn parse_address(address: &EmailAddress) -> Option<(EmailAddress, Self)> {
         let (local, numbers) = address.local().as_str().rsplit_once("+part-")?;
         let (number, count) = numbers.split_once("-of-")?;
         let part = Self {
@@ -47,7 +47,7 @@ impl Part {
     }
 
     /// Keeps only the routes of the recipients that the hash assigns to this part of a large alias or group.
-    pub(super) fn select(self, routes: &mut Vec<(EmailAddress, Route)>) {
+    pub(super) fn retain_own_routes(self, routes: &mut Vec<(EmailAddress, Route)>) {
         routes.retain(|(address, route)| {
             let hash = match route {
                 Route::Local(account) => blake3::hash(account.as_bytes()),

@@ -25,7 +25,7 @@ use store::{
 
 use super::{
     DirectorySnapshot,
-    index::{Edit, SortedSet},
+    index::{IndexEdit, SortedSet},
 };
 
 /// The recipients to whose incoming mail a sender rule (allow or deny) applies.
@@ -67,11 +67,11 @@ impl PolicyIndex {
         if let Some(former) = self.alias_domains.get(&name).cloned() {
             self.alias_domains.remove_mut(&name);
             self.alias_domains_by_main
-                .edit(Edit::Remove, (former, name.clone()));
+                .edit(IndexEdit::Remove, (former, name.clone()));
         }
         if let Some(main) = main {
             self.alias_domains.insert_mut(name.clone(), main.clone());
-            self.alias_domains_by_main.edit(Edit::Add, (main, name));
+            self.alias_domains_by_main.edit(IndexEdit::Add, (main, name));
         }
     }
 

@@ -13,7 +13,7 @@ use store::{
     },
 };
 
-use super::{AccountSet, DirectorySnapshot, incomplete::Certainty, parts::Part};
+use super::{AccountSet, DirectorySnapshot, incomplete::RecordAvailability, parts::RecipientListPart};
 
 /// The most aliases that may follow each other in a chain. A longer chain counts as a loop.
 const MAX_ALIAS_DEPTH: usize = 8;
@@ -64,11 +64,11 @@ impl DirectorySnapshot {
     /// Finds where mail for an address goes. If that is more recipients than one message can have, the result is a few part
     /// addresses, such as `staff+part-1-of-3@example.org`, each of which resolves to a share of the recipients.
     pub fn resolve(&self, address: &EmailAddress) -> Resolution {
-        if let Some((whole, part)) = Part::of(address)
-            && self.may_have_parts(&whole)
+        if let Some((whole, part)) = RecipientListPart::parse_address(address)
+            && self.may_be_split_into_parts(&whole)
             && let Resolution::Local(tenant, mut routes) = self.resolve_whole(&whole)
         {
-            part.select(&mut routes);
+            part.retain_own_routes(&mut routes);
             return match routes.len() {
                 0 => Resolution::Discard,
                 1..=MAX_RECIPIENTS => Resolution::Local(tenant, routes),
@@ -78,7 +78,7 @@ impl DirectorySnapshot {
 
         match self.resolve_whole(address) {
             Resolution::Local(tenant, routes) if routes.len() > MAX_RECIPIENTS => {
-                let Some(parts) = Part::addresses(address, routes.len()) else {
+                let Some(parts) = RecipientListPart::addresses(address, routes.len()) else {
                     return Resolution::AliasLoop;
                 };
                 Resolution::Local(
@@ -95,7 +95,7 @@ impl DirectorySnapshot {
 
     /// Whether an address may have so many recipients that it is split into addresses such as `staff+part-1-of-3@example.org`. For
     /// a person or a mailing list, `+part-…` is an ordinary tag.
-    fn may_have_parts(&self, address: &EmailAddress) -> bool {
+    fn may_be_split_into_parts(&self, address: &EmailAddress) -> bool {
         match self.find_untagged(address) {
             Some((_, AddressOwner::Account(account))) => self.group(*account).is_some(),
             Some((_, AddressOwner::List(_))) => false,
@@ -117,7 +117,7 @@ impl DirectorySnapshot {
             (Some(true), _) => Resolution::Discard,
             (_, Some(domain))
                 if !self.is_loaded(domain.tenant)
-                    && self.certainty_of_address(address) != Certainty::Certain =>
+                    && self.record_availability_for_address(address) != RecordAvailability::Loaded =>
             {
                 Resolution::Unreadable
             }
@@ -240,7 +240,7 @@ impl DirectorySnapshot {
                     continue;
                 }
 
-                let elsewhere = self.follow(tenant, address, &mut found);
+                let elsewhere = self.follow_one_step(tenant, address, &mut found);
                 match elsewhere {
                     Some(resolution) if depth == 0 => return resolution,
                     // Drop an address that came from an alias domain and would have to be relayed. Otherwise outside senders could
@@ -275,7 +275,12 @@ impl DirectorySnapshot {
     ///
     /// Returns `Some` only if the domain's accounts are split between two servers, and the address is on the other one:
     /// [`Resolution::Relay`] if anybody may send to the address, and [`Resolution::Foreign`] if only clients that may relay can.
-    fn follow(&self, tenant: TenantId, address: &EmailAddress, found: &mut Expansion) -> Option<Resolution> {
+    fn follow_one_step(
+        &self,
+        tenant: TenantId,
+        address: &EmailAddress,
+        found: &mut Expansion,
+    ) -> Option<Resolution> {
         if self.is_implied_root_address(address) {
             // Do not route the mail to root if the receivers of root's mail are what is being resolved (`skips_catch_alls` is set
             // then). That would be a loop.
@@ -284,11 +289,13 @@ impl DirectorySnapshot {
             }
             return None;
         }
-        if found.skips_catch_alls && (self.needs_catch_all(address) || self.is_root_by_pattern(address)) {
+        if found.skips_catch_alls
+            && (self.needs_catch_all(address) || self.is_root_matched_only_by_wildcard(address))
+        {
             return None;
         }
 
-        let Some(domain) = self.own_domain(tenant, address) else {
+        let Some(domain) = self.domain_in_tenant(tenant, address) else {
             found.others.extend(
                 self.route_outside_tenant(address)
                     .map(|route| (address.clone(), route)),
@@ -417,6 +424,6 @@ impl DirectorySnapshot {
 
     /// Whether an address exists in the directory, or is outside the tenant and so cannot be checked.
     fn may_exist(&self, tenant: TenantId, address: &EmailAddress) -> bool {
-        self.own_domain(tenant, address).is_none() || self.addresses.contains_key(&address.lookup_key())
+        self.domain_in_tenant(tenant, address).is_none() || self.addresses.contains_key(&address.lookup_key())
     }
 }

@@ -18,7 +18,7 @@ use store::{
 use super::{DirectorySnapshot, access_index::IndexedCredential, validity::read_or_strictest};
 use crate::credentials::access::value::Access;
 
-struct Entry {
+struct RestrictedEntry {
     source: CredentialSource,
     protocols: Vec<Protocol>,
     access: Access,
@@ -26,9 +26,9 @@ struct Entry {
 
 /// The restricted credentials of each account. Accounts without any have no entry.
 #[derive(Clone, Default)]
-pub(super) struct RestrictedIndex(HashTrieMapSync<AccountId, (TenantId, Arc<[Entry]>)>);
+pub(super) struct RestrictedCredentialIndex(HashTrieMapSync<AccountId, (TenantId, Arc<[RestrictedEntry]>)>);
 
-impl RestrictedIndex {
+impl RestrictedCredentialIndex {
     /// Re-reads the record with this key if it holds an account's restricted credentials, and ignores other keys. Does
     /// blocking I/O.
     pub(super) fn update(&mut self, view: &View, key: &Key) {
@@ -41,7 +41,7 @@ impl RestrictedIndex {
 
         self.0.remove_mut(&account);
         if let Some(RestrictedCredentials(credentials)) = read_or_strictest(view, key, None) {
-            let entries = credentials.into_iter().map(|credential| Entry {
+            let entries = credentials.into_iter().map(|credential| RestrictedEntry {
                 source: credential.source,
                 protocols: credential.protocols,
                 access: credential.restriction.into(),
@@ -57,12 +57,12 @@ impl RestrictedIndex {
             .map(|(account, (tenant, _))| RESTRICTED_CREDENTIALS.named(*tenant, &account.to_string()))
     }
 
-    fn find(&self, account: AccountId, source: &CredentialSource) -> Option<&Entry> {
+    fn find(&self, account: AccountId, source: &CredentialSource) -> Option<&RestrictedEntry> {
         let (_, entries) = self.0.get(&account)?;
         entries.iter().find(|entry| entry.source == *source)
     }
 
-    fn of_app_password(&self, account: AccountId, password: &AppPassword) -> Option<&Entry> {
+    fn of_app_password(&self, account: AccountId, password: &AppPassword) -> Option<&RestrictedEntry> {
         self.find(
             account,
             &CredentialSource::AppPassword(Fingerprint::of(&password.hash)),
@@ -134,7 +134,7 @@ impl DirectorySnapshot {
     }
 
     /// Whether an app password, restricted or not, is valid for a login to `protocol` at the time `now`.
-    pub(crate) fn app_password_opens(
+    pub(crate) fn app_password_allows_login(
         &self,
         account: AccountId,
         password: &AppPassword,

@@ -57,7 +57,7 @@ impl RestrictionIndex {
             .map(|(account, (tenant, _))| ACCOUNT_RESTRICTIONS.named(*tenant, &account.to_string()))
     }
 
-    fn of(&self, account: AccountId) -> Option<&CachedRestrictions> {
+    fn of_account(&self, account: AccountId) -> Option<&CachedRestrictions> {
         self.0.get(&account).map(|(_, known)| known)
     }
 }
@@ -65,7 +65,7 @@ impl RestrictionIndex {
 impl DirectorySnapshot {
     /// Whether an administrator has banned an account from sending.
     pub fn is_sending_banned(&self, account: AccountId) -> bool {
-        match self.restrictions.of(account) {
+        match self.restrictions.of_account(account) {
             Some(CachedRestrictions::Readable(restrictions)) => restrictions.is_sending_banned,
             Some(CachedRestrictions::Unreadable) => true,
             None => false,
@@ -74,7 +74,7 @@ impl DirectorySnapshot {
 
     /// The networks from which an account's main password works. An empty list allows all networks.
     pub fn password_networks(&self, account: AccountId) -> &[Network] {
-        match self.restrictions.of(account) {
+        match self.restrictions.of_account(account) {
             Some(CachedRestrictions::Readable(restrictions)) => &restrictions.password_networks,
             Some(CachedRestrictions::Unreadable) | None => &[],
         }
@@ -82,7 +82,7 @@ impl DirectorySnapshot {
 
     /// The networks from which an app password works. An empty list allows all networks.
     pub(crate) fn app_password_networks(&self, account: AccountId, password: &AppPassword) -> &[Network] {
-        let Some(CachedRestrictions::Readable(restrictions)) = self.restrictions.of(account) else {
+        let Some(CachedRestrictions::Readable(restrictions)) = self.restrictions.of_account(account) else {
             return &[];
         };
 
@@ -101,7 +101,7 @@ impl DirectorySnapshot {
         client: IpAddr,
     ) -> bool {
         if matches!(
-            self.restrictions.of(account),
+            self.restrictions.of_account(account),
             Some(CachedRestrictions::Unreadable)
         ) {
             return false;

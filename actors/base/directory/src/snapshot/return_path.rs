@@ -25,7 +25,7 @@ const MESSAGE_ID_DOMAIN: &str = "message.invalid";
 impl DirectorySnapshot {
     /// The rewriter of return paths (SRS). Its MAC uses the same secret key as the fake SCRAM verifiers of unknown accounts, which
     /// is safe because the two kinds of signed text begin differently.
-    fn rewriter(&self) -> Option<SenderRewriter> {
+    fn srs_rewriter(&self) -> Option<SenderRewriter> {
         self.decoy_key.as_ref().map(|key| SenderRewriter::new(&key.key))
     }
 
@@ -40,7 +40,7 @@ impl DirectorySnapshot {
         at: Timestamp,
     ) -> Route {
         let (Route::Remote(to), ReversePath::Address(sender), Some(domain), Some(rewriter)) =
-            (&route, sender, domain.name(), self.rewriter())
+            (&route, sender, domain.name(), self.srs_rewriter())
         else {
             return route;
         };
@@ -62,7 +62,7 @@ impl DirectorySnapshot {
 
     /// Whether an address has the form of a return path that [`Self::forward`] makes. Neither its MAC nor its age is checked.
     pub fn is_forwarding_path(&self, address: &EmailAddress) -> bool {
-        self.rewriter().is_some_and(|rewriter| {
+        self.srs_rewriter().is_some_and(|rewriter| {
             let restored = rewriter.restore(address.local(), Timestamp::EPOCH);
             !matches!(restored, Err(RewriteError::Ordinary))
         })
@@ -93,7 +93,7 @@ impl DirectorySnapshot {
             .domain()
             .name()
             .and_then(|name| self.domains.get(name));
-        let (Some(domain), Some(rewriter)) = (domain, self.rewriter()) else {
+        let (Some(domain), Some(rewriter)) = (domain, self.srs_rewriter()) else {
             return Ok(Err(RewriteError::Ordinary));
         };
         let tenant = domain.tenant;

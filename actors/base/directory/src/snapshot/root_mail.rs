@@ -75,7 +75,7 @@ impl DirectorySnapshot {
     }
 
     /// Whether an address is root's, and only a wildcard alias would take its mail.
-    pub(super) fn is_root_by_pattern(&self, address: &EmailAddress) -> bool {
+    pub(super) fn is_root_matched_only_by_wildcard(&self, address: &EmailAddress) -> bool {
         self.is_any_root_address(address) && self.is_owned(address) && !self.has_non_wildcard_owner(address)
     }
 
@@ -100,7 +100,8 @@ impl DirectorySnapshot {
 
         let has_receiver = match self.resolve(recipient) {
             found @ Resolution::Local(..) => {
-                found == self.expand_without_catch_alls(self.tenant_for(recipient), recipient)
+                found
+                    == self.expand_without_catch_alls(self.tenant_of_address_or_default(recipient), recipient)
             }
             Resolution::Foreign | Resolution::Relay | Resolution::Discard => true,
             // Mail for root that would be refused is redirected to `root@HOSTNAME`, too, so that it waits in the queue.
@@ -172,7 +173,7 @@ impl DirectorySnapshot {
         operators.retain(|address| !self.is_any_root_address(address));
         let first = operators.first()?.clone();
 
-        match self.expand_targets_of_root(self.tenant_for(&first), &first, operators) {
+        match self.expand_targets_of_root(self.tenant_of_address_or_default(&first), &first, operators) {
             Resolution::Local(tenant, routes) => Some((first, tenant, routes)),
             _ => None,
         }
@@ -189,7 +190,7 @@ impl DirectorySnapshot {
         }
 
         let mut named = own_addresses.iter().chain(self.root_mail.iter());
-        if !named.all(|address| self.is_loaded(self.tenant_for(address))) {
+        if !named.all(|address| self.is_loaded(self.tenant_of_address_or_default(address))) {
             return None;
         }
 
@@ -198,7 +199,7 @@ impl DirectorySnapshot {
             .filter(|address| self.has_non_wildcard_owner(address))
         {
             if let Resolution::Local(tenant, routes) =
-                self.expand_without_catch_alls(self.tenant_for(address), address)
+                self.expand_without_catch_alls(self.tenant_of_address_or_default(address), address)
             {
                 return Some((tenant, routes));
             }
@@ -208,7 +209,7 @@ impl DirectorySnapshot {
                 continue;
             };
             if let Resolution::Local(tenant, routes) =
-                self.expand_targets_of_root(self.tenant_for(first), &root, targets)
+                self.expand_targets_of_root(self.tenant_of_address_or_default(first), &root, targets)
             {
                 return Some((tenant, routes));
             }
@@ -220,18 +221,24 @@ impl DirectorySnapshot {
     pub(super) fn resolve_root(&self, address: &EmailAddress) -> Resolution {
         match self.root_receivers() {
             Some((tenant, routes)) => Resolution::Local(tenant, routes),
-            None => Resolution::Local(self.tenant_for(address), vec![self.route_to_root(address)]),
+            None => Resolution::Local(
+                self.tenant_of_address_or_default(address),
+                vec![self.route_to_root(address)],
+            ),
         }
     }
 
     /// The route for a message to root. It leaves the message in the queue, which looks up [who receives root's
     /// mail](Self::root_receivers) anew at each delivery attempt.
     pub(super) fn route_to_root(&self, address: &EmailAddress) -> (EmailAddress, Route) {
-        (address.clone(), Route::Tenant(self.tenant_for(address)))
+        (
+            address.clone(),
+            Route::Tenant(self.tenant_of_address_or_default(address)),
+        )
     }
 
     /// The tenant of an address in a local domain. For any other address, the default tenant.
-    pub(super) fn tenant_for(&self, address: &EmailAddress) -> TenantId {
+    pub(super) fn tenant_of_address_or_default(&self, address: &EmailAddress) -> TenantId {
         let tenant = address
             .domain()
             .name()

@@ -351,7 +351,7 @@ fn a_domain_identity_covers_all_its_addresses() {
     let domain = DirectoryDomain {
         tenant: TENANT,
         catch_all: None,
-        keys: KeyCell::default(),
+        keys: DkimKeyCache::default(),
     };
     let name = DomainName::parse_utf8("gone.example").unwrap();
     snapshot.domains.insert_mut(name, domain);

@@ -23,13 +23,13 @@ use super::{DirectorySnapshot, access_index::IndexedCredential};
 
 /// The stand-in for an account's access epoch (the number that `account secure` changes) if its record cannot be read. All earlier
 /// credentials of the account become invalid, but the account can still log in.
-const DAMAGED_EPOCH: AccessEpoch = AccessEpoch {
+const FALLBACK_FOR_UNREADABLE_EPOCH: AccessEpoch = AccessEpoch {
     number: u64::MAX,
     since: Timestamp::EPOCH,
 };
 
 #[derive(Clone, Default)]
-pub(super) struct ValidityIndex {
+pub(super) struct CredentialValidityIndex {
     epochs: HashTrieMapSync<AccountId, (TenantId, AccessEpoch)>,
     /// The fingerprints of the ids of each account's passkeys.
     passkeys: HashTrieMapSync<AccountId, (TenantId, Vec<Fingerprint>)>,
@@ -38,7 +38,7 @@ pub(super) struct ValidityIndex {
     policies: HashTrieMapSync<TenantId, SessionPolicy>,
 }
 
-impl ValidityIndex {
+impl CredentialValidityIndex {
     /// Re-reads the record with this key if it is an access epoch, a list of passkeys, session details or a session policy. Ignores
     /// other keys. Does blocking I/O.
     pub(super) fn update(&mut self, view: &View, key: &Key) {
@@ -46,7 +46,7 @@ impl ValidityIndex {
 
         if let Some((tenant, account)) = ACCESS_EPOCHS.parse(&key.bytes).and_then(of_account) {
             self.epochs.remove_mut(&account);
-            if let Some(epoch) = read_or_strictest(view, key, Some(DAMAGED_EPOCH)) {
+            if let Some(epoch) = read_or_strictest(view, key, Some(FALLBACK_FOR_UNREADABLE_EPOCH)) {
                 self.epochs.insert_mut(account, (tenant, epoch));
             }
         } else if let Some((tenant, account)) = PASSKEYS.parse(&key.bytes).and_then(of_account) {

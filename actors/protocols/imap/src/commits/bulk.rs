@@ -15,12 +15,12 @@ use store::{
 use super::{Commits, add_copies};
 use crate::errors::commit_error;
 
-const MAX_MESSAGES: usize = MAX_BULK_STEPS * MAX_COPIED;
+const MAX_MESSAGES_PER_BULK_JOB: usize = MAX_BULK_STEPS * MAX_COPIED;
 
 impl Commits {
     /// Begins the job that tracks a COPY or MOVE over several store commands. If the IMAP command is being run again after a
     /// crash of the session, returns the job of the first attempt.
-    pub(super) fn bulk_job(&self) -> Result<Option<Arc<BulkJob>>> {
+    pub(super) fn begin_or_resume_bulk_job(&self) -> Result<Option<Arc<BulkJob>>> {
         if self.lost.is_none() {
             let job = BulkJob::begin(&self.node).map_err(unavailable)?;
             self.lock_journal()?.job = job.map(Arc::new);
@@ -33,9 +33,9 @@ impl Commits {
         job: &BulkJob,
         all: CopyMessages,
     ) -> Result<CopiedUids> {
-        if all.uids.len() > MAX_MESSAGES {
+        if all.uids.len() > MAX_MESSAGES_PER_BULK_JOB {
             return Err(ImapError::No(
-                format!("[LIMIT] messages: at most {MAX_MESSAGES}").into(),
+                format!("[LIMIT] messages: at most {MAX_MESSAGES_PER_BULK_JOB}").into(),
             ));
         }
         if all.remove {

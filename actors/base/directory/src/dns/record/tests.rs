@@ -28,7 +28,7 @@ fn records(settings: &[&str], algorithms: &[Algorithm]) -> Vec<Record> {
         addresses: 0,
         dkim_keys: algorithms.iter().map(key).collect(),
     };
-    needed(
+    needed_records(
         &domain,
         &parse(&sources, Profile::Development).unwrap(),
         Enforcement::default(),

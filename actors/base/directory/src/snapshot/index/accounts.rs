@@ -3,7 +3,7 @@
 use message::{AccountId, TenantId, Timestamp};
 use store::record::people::Origin;
 
-use super::{Edit, TenantIndex, hash};
+use super::{IndexEdit, TenantIndex, hash};
 use crate::snapshot::{DirectoryAccount, DirectorySnapshot};
 
 /// The `Origin::source` of accounts that SCIM has added. The source of accounts that SCIM has deleted has this text as a prefix.
@@ -36,7 +36,7 @@ pub struct FactorCounts {
 }
 
 impl TenantIndex {
-    fn edit_account(&mut self, edit: Edit, id: AccountId, account: &DirectoryAccount) {
+    fn edit_account(&mut self, edit: IndexEdit, id: AccountId, account: &DirectoryAccount) {
         let name = &account.profile.name;
         let is_group = account.profile.group.is_some();
 
@@ -61,7 +61,13 @@ impl TenantIndex {
         }
     }
 
-    fn edit_scim_resource(&mut self, edit: Edit, id: AccountId, account: &DirectoryAccount, origin: &Origin) {
+    fn edit_scim_resource(
+        &mut self,
+        edit: IndexEdit,
+        id: AccountId,
+        account: &DirectoryAccount,
+        origin: &Origin,
+    ) {
         if origin.source == SCIM_SOURCE {
             let set = if account.profile.group.is_some() {
                 AccountSet::ScimGroups
@@ -87,7 +93,7 @@ impl TenantIndex {
 impl DirectorySnapshot {
     /// Adds or removes the index entries of an account. The account must be in the snapshot: call this after inserting the account,
     /// and before removing it.
-    pub(in crate::snapshot) fn index_account(&mut self, edit: Edit, id: AccountId) {
+    pub(in crate::snapshot) fn index_account(&mut self, edit: IndexEdit, id: AccountId) {
         let Some(account) = self.accounts.get(&id) else {
             return;
         };
@@ -99,11 +105,11 @@ impl DirectorySnapshot {
         self.index_second_factor(edit, id);
     }
 
-    pub(super) fn index_second_factor(&mut self, edit: Edit, id: AccountId) {
+    pub(super) fn index_second_factor(&mut self, edit: IndexEdit, id: AccountId) {
         let Some(account) = self.accounts.get(&id) else {
             return;
         };
-        if edit == Edit::Remove || (account.suspended.is_none() && self.lacks_second_factor(id)) {
+        if edit == IndexEdit::Remove || (account.suspended.is_none() && self.lacks_second_factor(id)) {
             self.index.change_tenant(account.tenant, |index| {
                 index.sets.edit(edit, (AccountSet::WithoutSecondFactor, id));
             });

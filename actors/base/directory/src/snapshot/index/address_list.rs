@@ -7,15 +7,15 @@ use std::{iter, sync::Arc, vec};
 
 use message::{AccountId, EmailAddress};
 
-use super::{Edit, SortedSet, Visits, hash};
+use super::{IndexEdit, SortedSet, VisitCounter, hash};
 
 /// How many leading bytes of each suffix are indexed. Eight bytes fit into a `u64`.
-const SUFFIX_BYTES: usize = 8;
+const INDEXED_SUFFIX_BYTES: usize = 8;
 /// The most substrings of the search terms that one search looks up in the suffix index.
 const MAX_LOOKUPS_PER_SEARCH: usize = 16;
 /// A search alternates between scanning the address list and reading the inverted index, and uses whichever finishes first. It reads
 /// this many index entries (postings) for each scanned address, so that both methods get about equal time.
-const POSTINGS_PER_ENTRY: usize = 16;
+const POSTINGS_PER_SCANNED_ADDRESS: usize = 16;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
@@ -43,7 +43,7 @@ pub(super) struct AddressList {
 impl AddressList {
     pub(super) fn edit(
         &mut self,
-        edit: Edit,
+        edit: IndexEdit,
         address: &EmailAddress,
         account: Option<AccountId>,
         name: &str,
@@ -61,15 +61,15 @@ impl AddressList {
         for word in indexed_words(address, name) {
             let word_hash = hash(&word);
             self.postings.edit(edit, (word_hash, posting.clone()));
-            if edit == Edit::Add || self.postings.values_of(word_hash).next().is_none() {
+            if edit == IndexEdit::Add || self.postings.values_of(word_hash).next().is_none() {
                 self.edit_suffixes(edit, &word, word_hash);
             }
         }
     }
 
-    fn edit_suffixes(&mut self, edit: Edit, word: &str, word_hash: u64) {
+    fn edit_suffixes(&mut self, edit: IndexEdit, word: &str, word_hash: u64) {
         for (start, _) in word.trim_end().char_indices() {
-            let suffix = first_bytes(word.split_at(start).1, 0);
+            let suffix = pack_first_bytes(word.split_at(start).1, 0);
             let has_changed = self.suffixes.edit(edit, (suffix, word_hash));
             // The index has either all suffixes of a word or none. So if adding or removing the word's first suffix changed nothing,
             // the other suffixes can be skipped.
@@ -81,10 +81,16 @@ impl AddressList {
 
     /// Finds the entries after the normalised address `after` that contain all `texts`. Also yields false positives, which the
     /// caller must filter out.
-    pub(super) fn search<'a>(&'a self, texts: &[String], after: &str, visits: &'a Visits) -> Search<'a> {
+    pub(super) fn search<'a>(
+        &'a self,
+        texts: &[String],
+        after: &str,
+        visits: &'a VisitCounter,
+    ) -> Search<'a> {
         let mut lookups = Vec::new();
         for part in substrings_to_look_up(texts).iter().take(MAX_LOOKUPS_PER_SEARCH) {
-            let entries = self.with_suffix_between(first_bytes(part, 0), first_bytes(part, u8::MAX));
+            let entries =
+                self.with_suffix_between(pack_first_bytes(part, 0), pack_first_bytes(part, u8::MAX));
             lookups.push(Lookup {
                 unread: Box::new(visits.count(entries)),
                 found: Vec::new(),
@@ -132,8 +138,9 @@ impl Lookup<'_> {
     /// Reads the next few entries of the inverted index. Returns whether the lookup is complete.
     fn advance(&mut self) -> bool {
         let before = self.found.len();
-        self.found.extend(self.unread.by_ref().take(POSTINGS_PER_ENTRY));
-        self.found.len() < before + POSTINGS_PER_ENTRY
+        self.found
+            .extend(self.unread.by_ref().take(POSTINGS_PER_SCANNED_ADDRESS));
+        self.found.len() < before + POSTINGS_PER_SCANNED_ADDRESS
     }
 }
 
@@ -210,8 +217,8 @@ fn indexed_words(address: &EmailAddress, name: &str) -> Vec<String> {
 fn substrings_to_look_up(texts: &[String]) -> Vec<String> {
     let mut parts = Vec::new();
     for word in texts.iter().flat_map(|text| split_words(text)) {
-        let mut starts = word.len().saturating_sub(SUFFIX_BYTES)..word.len();
-        if word.len() > SUFFIX_BYTES
+        let mut starts = word.len().saturating_sub(INDEXED_SUFFIX_BYTES)..word.len();
+        if word.len() > INDEXED_SUFFIX_BYTES
             && let Some(end) = starts.find_map(|start| word.get(start..))
         {
             parts.push(end.to_owned());
@@ -222,8 +229,11 @@ fn substrings_to_look_up(texts: &[String]) -> Vec<String> {
 }
 
 /// Packs the first bytes of a text into a number that sorts like the text. A short text is filled up with `padding`.
-fn first_bytes(text: &str, padding: u8) -> u64 {
-    let bytes = text.bytes().chain(iter::repeat(padding)).take(SUFFIX_BYTES);
+fn pack_first_bytes(text: &str, padding: u8) -> u64 {
+    let bytes = text
+        .bytes()
+        .chain(iter::repeat(padding))
+        .take(INDEXED_SUFFIX_BYTES);
     bytes.fold(0, |number, byte| (number << 8) | u64::from(byte))
 }
 
@@ -239,7 +249,7 @@ mod tests {
         ("z@example.org", "Οδυσσέας Константинопольский"),
     ];
 
-    fn edit_all(list: &mut AddressList, edit: Edit) {
+    fn edit_all(list: &mut AddressList, edit: IndexEdit) {
         for (address, name) in PEOPLE {
             list.edit(edit, &EmailAddress::parse_utf8(address).unwrap(), None, name);
         }
@@ -252,8 +262,8 @@ mod tests {
     #[test]
     fn every_part_of_a_name_or_an_address_is_found_in_order() {
         let mut list = AddressList::default();
-        edit_all(&mut list, Edit::Add);
-        let visits = Visits::default();
+        edit_all(&mut list, IndexEdit::Add);
+        let visits = VisitCounter::default();
 
         for (address, name) in PEOPLE {
             let key = EmailAddress::parse_utf8(address).unwrap().lookup_key();
@@ -281,8 +291,8 @@ mod tests {
     #[test]
     fn nothing_is_left_of_removed_addresses() {
         let mut list = AddressList::default();
-        edit_all(&mut list, Edit::Add);
-        edit_all(&mut list, Edit::Remove);
+        edit_all(&mut list, IndexEdit::Add);
+        edit_all(&mut list, IndexEdit::Remove);
         assert_eq!(
             [list.entries.len(), list.postings.len(), list.suffixes.len()],
             [0; 3]

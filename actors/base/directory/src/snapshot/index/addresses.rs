@@ -3,7 +3,7 @@
 use message::{AccountId, EmailAddress, TenantId};
 use store::record::directory::AddressOwner;
 
-use super::Edit;
+use super::IndexEdit;
 use crate::snapshot::DirectorySnapshot;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -24,27 +24,27 @@ impl DirectorySnapshot {
         let key = address.lookup_key();
         match self.addresses.get(&key) {
             Some(AddressOwner::Account(_)) | None => {}
-            Some(_) => self.index_address(Edit::Remove, tenant, address),
+            Some(_) => self.index_address(IndexEdit::Remove, tenant, address),
         }
 
         // Only aliases and mailing lists are added to the search index here. An account is indexed when its account record is
         // inserted, because the index also needs the account's full name.
         let is_account = matches!(owner, AddressOwner::Account(_));
-        self.index.references.set_owned(&key, true);
+        self.index.references.update_unowned_targets(&key, true);
         self.addresses.insert_mut(key, owner);
         if !is_account {
-            self.index_address(Edit::Add, tenant, address);
+            self.index_address(IndexEdit::Add, tenant, address);
         }
     }
 
     pub(in crate::snapshot) fn remove_address(&mut self, tenant: TenantId, address: &EmailAddress) {
         let key = address.lookup_key();
-        self.index_address(Edit::Remove, tenant, address);
-        self.index.references.set_owned(&key, false);
+        self.index_address(IndexEdit::Remove, tenant, address);
+        self.index.references.update_unowned_targets(&key, false);
         self.addresses.remove_mut(&key);
     }
 
-    fn index_address(&mut self, edit: Edit, tenant: TenantId, address: &EmailAddress) {
+    fn index_address(&mut self, edit: IndexEdit, tenant: TenantId, address: &EmailAddress) {
         let key = address.lookup_key();
         match self.addresses.get(&key) {
             Some(AddressOwner::Alias(targets)) => {

@@ -11,7 +11,7 @@ use store::{
     view::View,
 };
 
-use super::{Edit, SortedSet, hash};
+use super::{IndexEdit, SortedSet, hash};
 use crate::snapshot::{DirectorySnapshot, access_index::IndexedCredential};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,9 +37,9 @@ impl CredentialSet {
 impl DirectorySnapshot {
     /// Re-reads the record of a role, token, session or second factor, and updates the indexes. Does blocking I/O.
     pub(in crate::snapshot) fn update_access(&mut self, view: &View, key: &Key) {
-        self.index_access(Edit::Remove, key);
+        self.index_access(IndexEdit::Remove, key);
         self.access.update(view, key);
-        self.index_access(Edit::Add, key);
+        self.index_access(IndexEdit::Add, key);
     }
 
     /// Rebuilds the indexes of credentials and second factors. Call this after the field `access` was replaced as a whole.
@@ -47,10 +47,10 @@ impl DirectorySnapshot {
         let access = self.access.clone();
         self.index.credentials = SortedSet::default();
         for id in access.credentials.keys() {
-            self.index_credential(Edit::Add, id);
+            self.index_credential(IndexEdit::Add, id);
         }
         for account in &access.second_factors {
-            self.index_second_factor(Edit::Remove, *account);
+            self.index_second_factor(IndexEdit::Remove, *account);
         }
     }
 
@@ -58,13 +58,13 @@ impl DirectorySnapshot {
     pub(in crate::snapshot) fn remove_credentials(&mut self, tenant: TenantId) {
         for credential in self.access.credentials.clone().values() {
             if credential.tenant == tenant {
-                self.index_credential(Edit::Remove, &credential.id);
+                self.index_credential(IndexEdit::Remove, &credential.id);
             }
         }
         self.access.remove_tenant(tenant);
     }
 
-    fn index_access(&mut self, edit: Edit, key: &Key) {
+    fn index_access(&mut self, edit: IndexEdit, key: &Key) {
         if let Some((_, id)) = CREDENTIALS.parse(&key.bytes) {
             self.index_credential(edit, &id);
         } else if let Some((_, name)) = SECOND_FACTORS.parse(&key.bytes)
@@ -74,7 +74,7 @@ impl DirectorySnapshot {
         }
     }
 
-    fn index_credential(&mut self, edit: Edit, id: &str) {
+    fn index_credential(&mut self, edit: IndexEdit, id: &str) {
         let Some(IndexedCredential { record, .. }) = self.access.credentials.get(id) else {
             return;
         };

@@ -10,13 +10,13 @@ use invariant::Invariant;
 use message::{AccountId, DomainName, EmailAddress};
 use store::record::{directory::AddressOwner, people::GroupMail};
 
-use super::{CountedMap, Edit, SortedSet, hash};
+use super::{IndexEdit, SortedSet, VisitCountingMap, hash};
 use crate::snapshot::{DirectoryAccount, DirectorySnapshot};
 
 /// How many targets of each alias, or members of each group, [`DirectorySnapshot::sample_has_several_recipients`] examines.
 const MAX_SAMPLED_RECIPIENTS: usize = 16;
 
-type Addresses = CountedMap<String, AddressOwner>;
+type Addresses = VisitCountingMap<String, AddressOwner>;
 
 /// A record that names a target address.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,7 +32,7 @@ enum Referrer {
 }
 
 #[derive(Clone, Default)]
-pub(super) struct References {
+pub(super) struct ReverseIndex {
     /// Pairs of the hash of a target's normalised address and a record that names the target.
     by_target: SortedSet<(u64, Referrer)>,
     /// The addresses that aliases and similar records point to, but that are not themselves an account, alias or list. Only such an
@@ -41,10 +41,10 @@ pub(super) struct References {
     unowned: SortedSet<Box<str>>,
 }
 
-impl References {
+impl ReverseIndex {
     pub(super) fn edit_alias(
         &mut self,
-        edit: Edit,
+        edit: IndexEdit,
         key: &str,
         targets: &[EmailAddress],
         addresses: &Addresses,
@@ -57,7 +57,7 @@ impl References {
 
     pub(super) fn edit_account(
         &mut self,
-        edit: Edit,
+        edit: IndexEdit,
         id: AccountId,
         account: &DirectoryAccount,
         addresses: &Addresses,
@@ -70,18 +70,22 @@ impl References {
         }
     }
 
-    fn edit(&mut self, edit: Edit, target: &str, referrer: Referrer, addresses: &Addresses) {
+    fn edit(&mut self, edit: IndexEdit, target: &str, referrer: Referrer, addresses: &Addresses) {
         self.by_target.edit(edit, (hash(target), referrer));
-        if !addresses.contains_key(target) && (edit == Edit::Add || !self.is_target(target)) {
+        if !addresses.contains_key(target) && (edit == IndexEdit::Add || !self.is_target(target)) {
             self.unowned.edit(edit, put_domain_first(target));
         }
     }
 
     /// Updates the set of targets without an account, alias or list (`unowned`) when an address is added to the directory or
     /// removed from it.
-    pub(super) fn set_owned(&mut self, key: &str, is_owned: bool) {
+    pub(super) fn update_unowned_targets(&mut self, key: &str, is_owned: bool) {
         if self.is_target(key) {
-            let edit = if is_owned { Edit::Remove } else { Edit::Add };
+            let edit = if is_owned {
+                IndexEdit::Remove
+            } else {
+                IndexEdit::Add
+            };
             self.unowned.edit(edit, put_domain_first(key));
         }
     }
@@ -117,7 +121,7 @@ fn split_key(key: &str) -> Option<(&str, DomainName)> {
 impl DirectorySnapshot {
     /// Adds or removes the index entry of a domain's catch-all. The domain must be in the snapshot: call this after inserting the
     /// domain, and before removing it.
-    pub(in crate::snapshot) fn index_catch_all(&mut self, edit: Edit, name: &DomainName) {
+    pub(in crate::snapshot) fn index_catch_all(&mut self, edit: IndexEdit, name: &DomainName) {
         if let Some(target) = self
             .domains
             .get(name)

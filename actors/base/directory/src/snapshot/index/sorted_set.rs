@@ -5,7 +5,7 @@
 
 use std::{iter, mem, sync::Arc};
 
-use super::Edit;
+use super::IndexEdit;
 
 const MAX_ITEMS_PER_NODE: usize = if cfg!(test) { 4 } else { 64 };
 /// The capacity of a full leaf grows by this many items. Doubling the capacity would leave a third of the memory unused.
@@ -94,8 +94,8 @@ impl<K: Ord, V> SortedSet<(K, V)> {
 
 impl<T: Ord + Clone> SortedSet<T> {
     /// Adds an item to the set or removes it, as `edit` says. Returns whether the set has changed.
-    pub(crate) fn edit(&mut self, edit: Edit, item: T) -> bool {
-        if edit == Edit::Remove {
+    pub(crate) fn edit(&mut self, edit: IndexEdit, item: T) -> bool {
+        if edit == IndexEdit::Remove {
             return self.remove(&item);
         }
 
@@ -187,7 +187,7 @@ impl<T: Ord + Clone> SortedSet<T> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::{super::hash, Edit, SortedSet};
+    use super::{super::hash, IndexEdit, SortedSet};
 
     #[test]
     fn the_set_and_its_earlier_copies_agree_with_a_btree_set() {
@@ -199,9 +199,9 @@ mod tests {
             let item = hash(&step.to_string()) % 200;
             // The set fills up, and then becomes empty again.
             if step % 4000 < 2000 && step % 5 > 0 {
-                assert_eq!(set.edit(Edit::Add, item), model.insert(item));
+                assert_eq!(set.edit(IndexEdit::Add, item), model.insert(item));
             } else {
-                assert_eq!(set.edit(Edit::Remove, item), model.remove(&item));
+                assert_eq!(set.edit(IndexEdit::Remove, item), model.remove(&item));
             }
 
             let position = set.partition_point(|other| *other < item);

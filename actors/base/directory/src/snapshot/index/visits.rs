@@ -13,16 +13,16 @@ use rpds::HashTrieMapSync;
 
 /// A counter of visited entries. Clones share the counter.
 #[derive(Clone, Default)]
-pub(crate) struct Visits(Arc<AtomicUsize>);
+pub(crate) struct VisitCounter(Arc<AtomicUsize>);
 
-impl Visits {
+impl VisitCounter {
     pub(crate) fn total(&self) -> usize {
         self.0.load(Relaxed)
     }
 
     /// Wraps an iterator so that its items are counted. The shared counter is updated only once, when the iterator is dropped.
-    pub(crate) fn count<I: Iterator>(&self, entries: I) -> Counted<'_, I> {
-        Counted {
+    pub(crate) fn count<I: Iterator>(&self, entries: I) -> CountingIterator<'_, I> {
+        CountingIterator {
             entries,
             visited: 0,
             total: &self.0,
@@ -30,13 +30,13 @@ impl Visits {
     }
 }
 
-pub(crate) struct Counted<'a, I> {
+pub(crate) struct CountingIterator<'a, I> {
     entries: I,
     visited: usize,
     total: &'a AtomicUsize,
 }
 
-impl<I: Iterator> Iterator for Counted<'_, I> {
+impl<I: Iterator> Iterator for CountingIterator<'_, I> {
     type Item = I::Item;
 
     fn next(&mut self) -> Option<I::Item> {
@@ -46,7 +46,7 @@ impl<I: Iterator> Iterator for Counted<'_, I> {
     }
 }
 
-impl<I> Drop for Counted<'_, I> {
+impl<I> Drop for CountingIterator<'_, I> {
     fn drop(&mut self) {
         if self.visited > 0 {
             self.total.fetch_add(self.visited, Relaxed);
@@ -55,16 +55,16 @@ impl<I> Drop for Counted<'_, I> {
 }
 
 /// A hash map that counts the entries which its iterators yield, so that callers cannot forget to count them.
-pub(crate) struct CountedMap<K: Eq + Hash, V> {
+pub(crate) struct VisitCountingMap<K: Eq + Hash, V> {
     map: HashTrieMapSync<K, V>,
-    pub(super) visits: Visits,
+    pub(super) visits: VisitCounter,
 }
 
 #[expect(
     dead_code,
     reason = "each method hides the one of the inner map, which does not count"
 )]
-impl<K: Eq + Hash, V> CountedMap<K, V> {
+impl<K: Eq + Hash, V> VisitCountingMap<K, V> {
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.visits.count(self.map.iter())
     }
@@ -78,16 +78,16 @@ impl<K: Eq + Hash, V> CountedMap<K, V> {
     }
 }
 
-impl<K: Eq + Hash, V> Default for CountedMap<K, V> {
+impl<K: Eq + Hash, V> Default for VisitCountingMap<K, V> {
     fn default() -> Self {
         Self {
             map: HashTrieMapSync::default(),
-            visits: Visits::default(),
+            visits: VisitCounter::default(),
         }
     }
 }
 
-impl<K: Eq + Hash, V> Clone for CountedMap<K, V> {
+impl<K: Eq + Hash, V> Clone for VisitCountingMap<K, V> {
     fn clone(&self) -> Self {
         Self {
             map: self.map.clone(),
@@ -96,7 +96,7 @@ impl<K: Eq + Hash, V> Clone for CountedMap<K, V> {
     }
 }
 
-impl<K: Eq + Hash, V> Deref for CountedMap<K, V> {
+impl<K: Eq + Hash, V> Deref for VisitCountingMap<K, V> {
     type Target = HashTrieMapSync<K, V>;
 
     fn deref(&self) -> &Self::Target {
@@ -104,15 +104,15 @@ impl<K: Eq + Hash, V> Deref for CountedMap<K, V> {
     }
 }
 
-impl<K: Eq + Hash, V> DerefMut for CountedMap<K, V> {
+impl<K: Eq + Hash, V> DerefMut for VisitCountingMap<K, V> {
     fn deref_mut(&mut self) -> &mut Self::Target {
         &mut self.map
     }
 }
 
-impl<'a, K: Eq + Hash, V> IntoIterator for &'a CountedMap<K, V> {
+impl<'a, K: Eq + Hash, V> IntoIterator for &'a VisitCountingMap<K, V> {
     type Item = (&'a K, &'a V);
-    type IntoIter = Counted<'a, <&'a HashTrieMapSync<K, V> as IntoIterator>::IntoIter>;
+    type IntoIter = CountingIterator<'a, <&'a HashTrieMapSync<K, V> as IntoIterator>::IntoIter>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.visits.count(self.map.iter())
