@@ -37,7 +37,7 @@ const DATA_TIMEOUT: Duration = Duration::from_secs(2 * 60);
 const TEXT_TIMEOUT: Duration = Duration::from_secs(3 * 60);
 /// Timeout for the server's reply to the end of the message. A shorter timeout would cause duplicates, because the client would
 /// retry a message that the server is still storing. RFC 5321 §4.5.3.2.6
-const END_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+const FINAL_REPLY_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// Time limit for a transaction, from its first command to the end of the message text.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(2 * 60 * 60);
 /// Timeout for the server's reply to QUIT.
@@ -357,7 +357,7 @@ impl SmtpClient {
             self.now = now;
             self.transaction.text.end(&mut self.output);
             if let Some(next) = &mut self.next {
-                next.send(true, &mut self.output);
+                next.write_next_commands(true, &mut self.output);
             }
             self.phase = ClientPhase::EndOfText;
             self.restart_timeout();
@@ -383,7 +383,9 @@ impl SmtpClient {
 
     /// Advances to the next command of the envelope, or finishes the transaction if no recipient is left.
     fn continue_envelope(&mut self) {
-        let next = self.transaction.next(self.offered.pipelining, &mut self.output);
+        let next = self
+            .transaction
+            .next_awaited_command(self.offered.pipelining, &mut self.output);
         match next {
             Some(EnvelopeCommand(phase, recipient)) => {
                 self.needs_reset = true;
@@ -447,7 +449,7 @@ impl SmtpClient {
             }
             ClientPhase::Data => (DATA_TIMEOUT, self.transaction_end),
             ClientPhase::Text => (TEXT_TIMEOUT, self.transaction_end),
-            ClientPhase::EndOfText => (END_TIMEOUT, Tick::MAX),
+            ClientPhase::EndOfText => (FINAL_REPLY_TIMEOUT, Tick::MAX),
             _ => (COMMAND_TIMEOUT, Tick::MAX),
         };
         self.deadline = (self.now + timeout).min(end);

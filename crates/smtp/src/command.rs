@@ -18,7 +18,7 @@ use crate::reply::{SmtpReply, table};
 use crate::settings::SmtpSettings;
 
 /// The longest command line in bytes, including CRLF. It has room for all parameters of MAIL together. AUTH has its own limit.
-pub(crate) const MAX_LINE: usize = 2048;
+pub(crate) const MAX_COMMAND_LINE_BYTES: usize = 2048;
 
 /// The longest host name in EHLO, in bytes. RFC 5321 §4.5.3.1.2
 const MAX_HELLO_NAME_BYTES: usize = 255;

@@ -5,7 +5,7 @@ pub mod table;
 use std::borrow::Cow;
 
 /// The most text in a reply line, in bytes: 512 (RFC 5321 §4.5.3.1.5) minus the codes and CRLF, rounded down.
-const MAX_TEXT: usize = 480;
+const MAX_LINE_TEXT_BYTES: usize = 480;
 
 /// A reply: one or more lines. RFC 5321 §4.2
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,9 +22,10 @@ impl SmtpReply {
                 '?'
             }
         };
-        let mut line = String::with_capacity(codes.len() + text.len().min(MAX_TEXT) + " \r\n".len());
+        let mut line =
+            String::with_capacity(codes.len() + text.len().min(MAX_LINE_TEXT_BYTES) + " \r\n".len());
         line.extend([codes, " "]);
-        line.extend(text.chars().take(MAX_TEXT).map(printable));
+        line.extend(text.chars().take(MAX_LINE_TEXT_BYTES).map(printable));
         Self((line + "\r\n").into())
     }
 

@@ -422,7 +422,7 @@ impl<R> SmtpServer<R> {
         if self.is_authenticating() || has_verb(input, b"AUTH") {
             lines::MAX_LINE
         } else {
-            command::MAX_LINE
+            command::MAX_COMMAND_LINE_BYTES
         }
     }
 

@@ -38,7 +38,7 @@ pub(crate) struct ScannedText {
 impl LinePosition {
     /// Scans a piece of the message text. With `ends_with_dot`, which is for DATA, it undoes dot-stuffing and stops after
     /// CRLF.CRLF. In the chunks of BDAT, dots have no meaning. RFC 3030 §2
-    pub(crate) fn read(&mut self, input: &Bytes, ends_with_dot: bool) -> ScannedText {
+    pub(crate) fn scan_message_text(&mut self, input: &Bytes, ends_with_dot: bool) -> ScannedText {
         // `pieces` collects the text between removed dots, and `start` is the offset at which the current piece begins.
         let mut pieces: Vec<&[u8]> = Vec::new();
         let mut start = 0;
@@ -129,7 +129,7 @@ mod tests {
         let mut position = LinePosition::default();
         let mut whole = (Vec::new(), 0, false);
         for piece in input.chunks(size) {
-            let text = position.read(&Bytes::copy_from_slice(piece), true);
+            let text = position.scan_message_text(&Bytes::copy_from_slice(piece), true);
             whole.0.extend_from_slice(&text.octets);
             whole.1 += text.consumed;
             whole.2 |= text.has_bare_line_end;

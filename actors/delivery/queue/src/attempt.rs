@@ -42,7 +42,11 @@ pub struct DueRecipient {
 
 impl DueRecipient {
     /// Reads the spool records of the message and of this recipient. Returns `None` if the recipient has left the queue.
-    pub(crate) async fn read(self, node: &Node, tenant: TenantId) -> Result<Option<SpoolView>, Problem> {
+    pub(crate) async fn read_queue_records(
+        self,
+        node: &Node,
+        tenant: TenantId,
+    ) -> Result<Option<SpoolView>, Problem> {
         node.try_read(move |store| spool::recipient(&store.snapshot(), tenant, self.message, self.number))
             .await
     }
@@ -124,7 +128,7 @@ impl fmt::Display for Cause {
 }
 
 /// The key under which the supervisor counts the actor crashes that one mail message has caused.
-pub(crate) fn crash_subject(message: MessageId) -> Subject {
+pub(crate) fn crash_count_key(message: MessageId) -> Subject {
     Subject::new("message", u128::from_be_bytes(message.id().to_bytes()))
 }
 
@@ -135,10 +139,10 @@ pub(crate) struct Crashes {
 }
 
 impl Crashes {
-    pub(crate) fn of(ctx: &Context<impl Send + 'static>, message: MessageId) -> Self {
-        let count = ctx.crashes(crash_subject(message));
+    pub(crate) fn caused_by(ctx: &Context<impl Send + 'static>, message: MessageId) -> Self {
+        let count = ctx.crashes(crash_count_key(message));
         let last = if count > 0 {
-            ctx.last_crash(crash_subject(message))
+            ctx.last_crash(crash_count_key(message))
         } else {
             None
         };
@@ -147,7 +151,7 @@ impl Crashes {
 
     /// Builds the attempt result that puts the message on hold for an administrator, after too many crashes. The reason quotes the
     /// last crash, because `crash list` forgets crashes at a restart.
-    pub(crate) fn hold(&self) -> Settlement {
+    pub(crate) fn build_hold_result(&self) -> Settlement {
         let mut text = format!("{} deliveries crashed on this message", self.count);
         if let Some(last) = &self.last {
             text += &format!("; the last in {} with {last}", last.path);

@@ -124,7 +124,7 @@ impl ResultCommandBuilder<'_> {
         failure: &Failure,
     ) -> Settle {
         let mut settle = self.build_failure_command(recipient, attempt, failure).await;
-        let view = Box::pin(recipient.read(self.node, self.tenant)).await;
+        let view = Box::pin(recipient.read_queue_records(self.node, self.tenant)).await;
         if view.is_ok_and(|view| view.is_some_and(|view| self.is_kept_for_root(&view, failure))) {
             return settle;
         }
@@ -168,17 +168,17 @@ impl ResultCommandBuilder<'_> {
         let mut why = Reason::new(failure.kind, text);
         let deferred = |why| (Settlement::Deferred { next_due, why }, None);
 
-        let Ok(Some(view)) = recipient.read(self.node, self.tenant).await else {
+        let Ok(Some(view)) = recipient.read_queue_records(self.node, self.tenant).await else {
             // The recipient has left the queue or cannot be read, so the store will reject whatever result is returned here.
             return deferred(why);
         };
 
-        if let Some(exemption) = self.expiry_exemption(&view, failure) {
+        if let Some(exemption) = self.reason_never_to_expire(&view, failure) {
             return deferred(why.and(exemption));
         }
 
         // A permanent failure bounces at once. A temporary one is retried until the message expires. RFC 5321 §4.5.4.1
-        let tried_for = time.tried_for(&view.message, &view.recipient, self.config);
+        let tried_for = time.time_spent_trying(&view.message, &view.recipient, self.config);
         let action = if failure.status.class == 5 {
             DeliveryAction::Failed
         } else if tried_for >= outbound.expire {
@@ -198,7 +198,7 @@ impl ResultCommandBuilder<'_> {
         }
 
         if matches!(action, DeliveryAction::Failed) {
-            match self.keep_forwarded(recipient.message, &view, failure).await {
+            match self.keep_failed_forward(recipient.message, &view, failure).await {
                 Ok(WhereKept::Nowhere) if self.is_kept_for_root(&view, failure) => {
                     return self.hold_for_root(recipient.message, &view, failure, why).await;
                 }
@@ -208,7 +208,9 @@ impl ResultCommandBuilder<'_> {
                     return (Settlement::Bounced { why }, None);
                 }
                 Ok(WhereKept::Held) => {
-                    return self.hold_forwarded(recipient.message, &view, failure, why).await;
+                    return self
+                        .hold_failed_forward(recipient.message, &view, failure, why)
+                        .await;
                 }
                 Err(error) => {
                     let text = truncate_for_record(format!("{why}; cannot keep it: {}", error.message));
@@ -218,7 +220,7 @@ impl ResultCommandBuilder<'_> {
         }
 
         let report = self
-            .report_to_sender(recipient.message, &view, action, Some(failure))
+            .write_report_to_sender(recipient.message, &view, action, Some(failure))
             .await;
         match (action, report) {
             (DeliveryAction::Delayed(_), report) => (Settlement::Deferred { next_due, why }, report.ok()),
@@ -238,7 +240,7 @@ impl ResultCommandBuilder<'_> {
     }
 
     /// Returns why a recipient is retried without a time limit after this failure, or `None` if the usual expiry applies.
-    fn expiry_exemption(&self, view: &SpoolView, failure: &Failure) -> Option<&'static str> {
+    fn reason_never_to_expire(&self, view: &SpoolView, failure: &Failure) -> Option<&'static str> {
         if matches!(view.recipient.route, Route::Archive(_)) {
             return Some("a copy for the archive is never given up");
         }
@@ -285,7 +287,7 @@ impl ResultCommandBuilder<'_> {
 
     /// Holds undeliverable forwarded mail in the queue. The sender gets a bounce if possible, but no second bounce when the mail
     /// fails again after a release.
-    async fn hold_forwarded(
+    async fn hold_failed_forward(
         &self,
         message: MessageId,
         view: &SpoolView,
@@ -297,7 +299,7 @@ impl ResultCommandBuilder<'_> {
             return (Settlement::Held { why }, None);
         }
 
-        let report = self.report_to_sender(message, view, DeliveryAction::Failed, Some(failure));
+        let report = self.write_report_to_sender(message, view, DeliveryAction::Failed, Some(failure));
         match report.await {
             Ok(report) => (Settlement::Held { why }, Some(report)),
             Err(missing) => hold_without_report(&why, missing),

@@ -65,12 +65,12 @@ pub(crate) fn is_forwarded(
     message: &SpoolMessage,
     recipient: &SpoolRecipient,
 ) -> bool {
-    forwarder(view, directory, tenant, id, message, recipient).is_some()
+    find_forwarder(view, directory, tenant, id, message, recipient).is_some()
 }
 
 /// Returns on whose behalf the message is forwarded to a recipient, or `None` if it is not forwarded. If the message's trail
 /// (delivery history) cannot be read, the envelope alone decides. Does blocking reads of the store.
-pub(crate) fn forwarder(
+pub(crate) fn find_forwarder(
     view: &View,
     directory: &DirectorySnapshot,
     tenant: TenantId,
@@ -78,7 +78,7 @@ pub(crate) fn forwarder(
     message: &SpoolMessage,
     recipient: &SpoolRecipient,
 ) -> Option<Forwarder> {
-    if message.login.is_some() || is_relayed(directory, message, recipient) {
+    if message.login.is_some() || is_for_relay_domain(directory, message, recipient) {
         return None;
     }
 
@@ -86,7 +86,7 @@ pub(crate) fn forwarder(
         tracing::error!(target: "angarium::queue", message = %id, %error, "cannot read how the message has arrived");
         None
     });
-    let mut forwarder = classify(directory, arrival.as_ref(), message, recipient)?;
+    let mut forwarder = forwarder_from_records(directory, arrival.as_ref(), message, recipient)?;
 
     // The sender wrote to an alias of another tenant, which leads to an alias of this tenant. Find this tenant's alias, because it
     // is the forwarder.
@@ -99,7 +99,8 @@ pub(crate) fn forwarder(
             Vec::new()
         });
         let own_alias = addresses.into_iter().find(|address| {
-            address.domain() == forwarder.address.domain() && leads_to(directory, address, &recipient.address)
+            address.domain() == forwarder.address.domain()
+                && alias_expands_to(directory, address, &recipient.address)
         });
         forwarder.address = own_alias.unwrap_or(forwarder.address);
     }
@@ -119,7 +120,7 @@ fn recipients_of(view: &View, id: MessageId) -> Result<Vec<EmailAddress>, ReadEr
     })
 }
 
-fn leads_to(directory: &DirectorySnapshot, alias: &EmailAddress, target: &EmailAddress) -> bool {
+fn alias_expands_to(directory: &DirectorySnapshot, alias: &EmailAddress, target: &EmailAddress) -> bool {
     match directory.resolve(alias) {
         Resolution::Local(_, routes) => routes.iter().any(|(address, _)| address == target),
         _ => false,
@@ -135,10 +136,10 @@ pub(crate) enum FailedForward {
     KeptCopy,
 }
 
-/// Finds on whose behalf a message was being forwarded when its last attempt failed. Unlike [`forwarder`], this function also
+/// Finds on whose behalf a message was being forwarded when its last attempt failed. Unlike [`find_forwarder`], this function also
 /// recognises a redirect to a mailbox on this server, and returns read errors instead of guessing. Does blocking reads of the
 /// store.
-pub(crate) fn failed_forward(
+pub(crate) fn classify_failed_forward(
     view: &View,
     directory: &DirectorySnapshot,
     tenant: TenantId,
@@ -172,13 +173,17 @@ pub(crate) fn failed_forward(
         return Ok(forwarder.map(FailedForward::Of));
     }
 
-    let forwarder = classify(directory, arrival.as_ref(), &spooled.message, &spooled.recipient);
+    let forwarder = forwarder_from_records(directory, arrival.as_ref(), &spooled.message, &spooled.recipient);
     Ok(forwarder.map(FailedForward::Of))
 }
 
 /// Whether the envelope alone shows that a message only passes through to a relay domain, which saves reading its trail (delivery
 /// history). The test is safe because aliases, scripts and lists give their copies a return path in one of our domains.
-fn is_relayed(directory: &DirectorySnapshot, message: &SpoolMessage, recipient: &SpoolRecipient) -> bool {
+fn is_for_relay_domain(
+    directory: &DirectorySnapshot,
+    message: &SpoolMessage,
+    recipient: &SpoolRecipient,
+) -> bool {
     let (Route::Remote(_), ReversePath::Address(sender)) = (&recipient.route, &message.reverse_path) else {
         return false;
     };
@@ -193,7 +198,7 @@ fn is_relayed(directory: &DirectorySnapshot, message: &SpoolMessage, recipient: 
 }
 
 /// Decides from the envelope and the arrival record whether a message is forwarded, and on whose behalf.
-fn classify(
+fn forwarder_from_records(
     directory: &DirectorySnapshot,
     arrival: Option<&Arrival>,
     message: &SpoolMessage,

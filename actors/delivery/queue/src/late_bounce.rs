@@ -43,7 +43,7 @@ use crate::{
 };
 
 /// How many chunks of a bounce are read. The delivery status and the returned header are near the beginning.
-const MAX_CHUNKS: u32 = 2;
+const MAX_BOUNCE_CHUNKS_READ: u32 = 2;
 
 /// A bounce can arrive before the delivery that it reports on is recorded in the trail (delivery history). The bounce then waits
 /// for that record, up to `MAX_WAITS_FOR_DELIVERY_RECORD` times `WAIT_INTERVAL`.
@@ -118,7 +118,7 @@ fn examine_bounce(store: &Store, bounce: &Bounce, blob: &BlobRef) -> Result<Opti
 
     let reader = store.blob_reader(bounce.tenant, blob);
     let mut text = Vec::new();
-    for number in 0..blob.chunks.min(MAX_CHUNKS) {
+    for number in 0..blob.chunks.min(MAX_BOUNCE_CHUNKS_READ) {
         text.extend_from_slice(&reader.chunk(number)?);
     }
 
@@ -197,11 +197,11 @@ async fn record_failure(
 
     QUEUE_BOUNCED.count(reason.kind.name(), 1);
     tracing::info!(target: "angarium::message", message = %sent.id, address = %failure.address, why = %reason, "bounced later");
-    notify_clients(node, tenant, sent).await
+    notify_jmap_clients(node, tenant, sent).await
 }
 
 /// Advances the state of the message's JMAP submission, if it has one, so that JMAP clients fetch the delivery status again.
-async fn notify_clients(node: &Node, tenant: TenantId, sent: &SentMessage) -> Result<(), Problem> {
+async fn notify_jmap_clients(node: &Node, tenant: TenantId, sent: &SentMessage) -> Result<(), Problem> {
     let Some(account) = sent.login else {
         return Ok(());
     };

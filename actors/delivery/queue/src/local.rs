@@ -39,8 +39,10 @@ use self::{
     window::ActiveWindow,
 };
 use crate::{
-    attempt::{DueRecipient, crash_subject},
-    schedule::{READ_INTERVAL, ReadTimer, is_waiting, read_due, read_due_in},
+    attempt::{DueRecipient, crash_count_key},
+    schedule::{
+        READ_INTERVAL, ReadTimer, is_wait_running, read_due_recipients, read_due_recipients_in_snapshot,
+    },
     time::QueueTime,
 };
 
@@ -155,7 +157,7 @@ impl Actor for LocalQueue {
 
     async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
         match msg {
-            Msg::Accepted(messages) => state.add_accepted(ctx, &messages),
+            Msg::Accepted(messages) => state.add_accepted_messages(ctx, &messages),
             Msg::Deferred(due) => {
                 state.is_idle = false;
                 state.timer.set(ctx, due, Msg::Read);
@@ -169,20 +171,20 @@ impl Actor for LocalQueue {
             Msg::Missed => {
                 state.is_idle = false;
                 state.apply_work_share_change(ctx);
-                state.read(ctx);
+                state.start_reading_due_recipients(ctx);
             }
             Msg::Read if state.is_idle && !(state.args.is_branch_used)() => ctx.passivate(),
-            Msg::Read => state.read(ctx),
-            Msg::Due(page) => state.add_due(ctx, page),
+            Msg::Read => state.start_reading_due_recipients(ctx),
+            Msg::Due(page) => state.add_due_recipients(ctx, page),
         }
 
-        state.assign(ctx);
-        if state.has_more && state.window.has_room() {
-            state.read(ctx);
+        state.assign_recipients_to_workers(ctx);
+        if state.has_more && state.window.is_at_most_half_full() {
+            state.start_reading_due_recipients(ctx);
         }
 
-        state.waiting.set(state.window.waiting() as u64);
-        state.assigned.set(state.window.assigned() as u64);
+        state.waiting.set(state.window.waiting_count() as u64);
+        state.assigned.set(state.window.assigned_count() as u64);
         Ok(())
     }
 
@@ -191,14 +193,14 @@ impl Actor for LocalQueue {
         state.window.set_limit(queue.active_window as usize);
         state.workers = state.args.worker_limit(settings);
         state.retire_surplus_workers();
-        state.assign(ctx);
+        state.assign_recipients_to_workers(ctx);
         Ok(())
     }
 
     fn inspect(state: &State) -> Inspection {
         Inspection::default()
-            .with("waiting", state.window.waiting())
-            .with("assigned", state.window.assigned())
+            .with("waiting", state.window.waiting_count())
+            .with("assigned", state.window.assigned_count())
             .with("workers", state.workers)
             .with("deliveries", state.deliveries.len())
     }
@@ -217,7 +219,7 @@ impl Args {
 
     /// The part of the tenant's messages that this cluster node delivers. Returns `None` if nodes do not divide the work, so that
     /// this queue delivers all local mail.
-    fn share(&self) -> Option<WorkShare> {
+    fn work_share(&self) -> Option<WorkShare> {
         if self.node.divides_work() {
             Some(self.node.share())
         } else {
@@ -242,7 +244,7 @@ fn read_due_in_work_share(
         // If the index of due recipients is damaged, the read cannot be restricted to this node's messages. Each node then tries
         // all mail.
         if restricted.is_ok() {
-            return read_due_in(
+            return read_due_recipients_in_snapshot(
                 &view,
                 store.is_replica(),
                 config,
@@ -253,18 +255,18 @@ fn read_due_in_work_share(
             );
         }
     }
-    read_due(store, config, tenant, &Destination::Local, time, limit)
+    read_due_recipients(store, config, tenant, &Destination::Local, time, limit)
 }
 
 impl State {
-    fn add_accepted(&mut self, ctx: &Context<Msg>, messages: &[Arc<Spooled>]) {
+    fn add_accepted_messages(&mut self, ctx: &Context<Msg>, messages: &[Arc<Spooled>]) {
         self.is_idle = false;
         self.workers = self.args.worker_limit(&ctx.settings());
 
         let now = self.args.node.clock.timestamp();
         for spooled in messages {
             let is_scheduled_by_sender = spooled.options.hold.is_some() && spooled.due > spooled.arrival.at;
-            if is_scheduled_by_sender || is_waiting(spooled.arrival.at, spooled.due, now) {
+            if is_scheduled_by_sender || is_wait_running(spooled.arrival.at, spooled.due, now) {
                 self.timer.set(ctx, spooled.due, Msg::Read);
                 continue;
             }
@@ -280,20 +282,22 @@ impl State {
                 self.window.add(recipient, Some(Arc::clone(spooled)));
             }
         }
-        self.has_more |= self.window.take_overflow();
+        self.has_more |= self.window.take_overflow_flag();
     }
 
     /// Handles a new division of the messages among the cluster nodes: drops the waiting recipients that now belong to other nodes.
     /// Attempts that have begun continue.
     fn apply_work_share_change(&mut self, ctx: &Context<Msg>) {
-        let Some(share) = self.args.share() else { return };
+        let Some(share) = self.args.work_share() else {
+            return;
+        };
         self.window.retain_waiting(|message| share.has_id(message.id()));
         self.workers = self.args.worker_limit(&ctx.settings());
         self.retire_surplus_workers();
     }
 
     fn worker_ready(&mut self, worker: u32, address: Address<delivery::Msg>) {
-        if let Some(recipient) = self.window.ready(worker) {
+        if let Some(recipient) = self.window.mark_worker_ready(worker) {
             QUEUE_DELIVERIES_DIED.count(1);
             tracing::warn!(target: "angarium::queue", message = %recipient.message, worker, "a local delivery crashed");
         }
@@ -302,7 +306,7 @@ impl State {
     }
 
     fn worker_done(&mut self, ctx: &Context<Msg>, worker: u32, recipient: DueRecipient, is_recorded: bool) {
-        self.window.done(worker, recipient);
+        self.window.finish_assignment(worker, recipient);
         self.retire_surplus_workers();
         if !is_recorded {
             self.timer.set(
@@ -318,7 +322,7 @@ impl State {
         let workers = self.workers;
         let window = &mut self.window;
         self.deliveries.retain(|worker, delivery| {
-            let is_surplus = *worker > workers && window.retire(*worker);
+            let is_surplus = *worker > workers && window.retire_idle_worker(*worker);
             if is_surplus && let Some(delivery) = delivery {
                 let _ = delivery.cast(delivery::Msg::Stop);
             }
@@ -326,8 +330,8 @@ impl State {
         });
     }
 
-    fn assign(&mut self, ctx: &Context<Msg>) {
-        while let Some(assignment) = self.window.assign() {
+    fn assign_recipients_to_workers(&mut self, ctx: &Context<Msg>) {
+        while let Some(assignment) = self.window.assign_next_recipient() {
             let Some(Some(delivery)) = self.deliveries.get(&assignment.worker) else {
                 continue;
             };
@@ -339,14 +343,14 @@ impl State {
             };
             // If the delivery actor is just restarting, this request is lost. The actor then sends `Ready`, and the recipient is
             // assigned again.
-            let _ = delivery.subject(crash_subject(message)).cast(deliver);
+            let _ = delivery.subject(crash_count_key(message)).cast(deliver);
         }
         self.start_deliveries(ctx);
     }
 
     /// Starts one delivery actor for each waiting recipient, up to the limit of workers.
     fn start_deliveries(&mut self, ctx: &Context<Msg>) {
-        let wanted = self.window.waiting() + self.window.assigned();
+        let wanted = self.window.waiting_count() + self.window.assigned_count();
         for worker in 1..=self.workers {
             if self.deliveries.len() >= wanted {
                 return;
@@ -380,7 +384,7 @@ impl State {
     }
 
     /// Reads the due index in a background task, which sends the result as [`Msg::Due`].
-    fn read(&mut self, ctx: &Context<Msg>) {
+    fn start_reading_due_recipients(&mut self, ctx: &Context<Msg>) {
         if self.is_reading {
             self.has_more = true;
             return;
@@ -396,7 +400,7 @@ impl State {
         let limit = self.window.limit();
         let time = QueueTime::of(&node.clock);
         let config = ctx.settings().shared_of::<Config>();
-        let share = self.args.share();
+        let share = self.args.work_share();
 
         self.reader.spawn("read", async move {
             let read = node.try_read(move |store| {
@@ -415,7 +419,7 @@ impl State {
         });
     }
 
-    fn add_due(&mut self, ctx: &Context<Msg>, page: DuePage) {
+    fn add_due_recipients(&mut self, ctx: &Context<Msg>, page: DuePage) {
         self.is_reading = false;
         self.has_more |= page.more;
         self.is_idle = page.rows.is_empty() && page.next.is_none() && self.window.is_empty();
@@ -427,7 +431,7 @@ impl State {
             };
             self.window.add(recipient, None);
         }
-        self.has_more |= self.window.take_overflow();
+        self.has_more |= self.window.take_overflow_flag();
 
         let latest = self.args.node.clock.timestamp() + READ_INTERVAL;
         self.timer.set(ctx, page.next.unwrap_or(latest), Msg::Read);
@@ -446,7 +450,7 @@ mod tests {
     use crate::schedule::LONGEST_RETRY;
 
     fn read_at(fixture: &Fixture, time: QueueTime, limit: usize) -> DuePage {
-        read_due(
+        read_due_recipients(
             &fixture.store,
             &fixture.config,
             DEFAULT_TENANT,

@@ -29,7 +29,7 @@ use crate::{
 const TRAIL_ACTOR_PATH: &str = "/moderation";
 
 /// Composes the notice that asks the moderators for approval. Returns the text before and the text after the attached post.
-pub(crate) fn notice(
+pub(crate) fn compose_approval_request(
     config: &Config,
     list: &KnownList,
     (id, at): (MessageId, Timestamp),

@@ -40,22 +40,22 @@ pub(crate) fn original_arrival(
     tenant: TenantId,
     message: MessageId,
 ) -> Result<Option<Arrival>, Problem> {
-    first_arrival(view, tenant, message, &[Relation::Copy])
+    arrival_of_earliest_ancestor(view, tenant, message, &[Relation::Copy])
 }
 
 /// Returns how the message that caused this message arrived. A copy is traced back to its original as in [`original_arrival`], and
 /// mail that a Sieve script sent is traced back to the incoming message on which the script ran.
-pub(crate) fn causing_arrival(
+pub(crate) fn arrival_of_causing_message(
     view: &View,
     tenant: TenantId,
     message: MessageId,
 ) -> Result<Option<Arrival>, Problem> {
-    first_arrival(view, tenant, message, &[Relation::Copy, Relation::Script])
+    arrival_of_earliest_ancestor(view, tenant, message, &[Relation::Copy, Relation::Script])
 }
 
 /// Follows the chain of messages from which `message` was made, as long as each link is one of the `followed` relations. Returns
 /// the arrival of the earliest message reached.
-fn first_arrival(
+fn arrival_of_earliest_ancestor(
     view: &View,
     mut tenant: TenantId,
     mut message: MessageId,

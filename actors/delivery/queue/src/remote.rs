@@ -71,8 +71,8 @@ use self::{
     pool::ConnectionPool,
 };
 use crate::{
-    attempt::{Crashes, crash_subject},
-    schedule::{due_since, read_due},
+    attempt::{Crashes, crash_count_key},
+    schedule::{due_cursor_since, read_due_recipients},
     time::{MAX_CLOCK_OFFSET, QueueTime},
 };
 
@@ -91,7 +91,7 @@ const MAX_MESSAGES_PER_DELIVERY: usize = 32;
 const MAX_WEBHOOK_REQUESTS: usize = 8;
 
 /// How many messages of a paused domain are checked for delay notices and expiry during one pause.
-const MAX_LATE_MESSAGES: usize = 100_000;
+const MAX_MESSAGES_CHECKED_DURING_PAUSE: usize = 100_000;
 
 /// The wait before messages are retried whose results could not be recorded in the store.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
@@ -246,7 +246,7 @@ impl Actor for RemoteQueue {
             // Fetch the position at which to begin reading due mail here and not in `pre_start`, because the scheduler keeps
             // updating that position until the queue can receive messages.
             Msg::Start => state.wake(state.args.starts.take(&state.domain)),
-            Msg::Due(due) => state.add_due(due),
+            Msg::Due(due) => state.add_due_messages(due),
             Msg::Ended(messages, end) => state.handle_delivery_end(ctx, &messages, *end),
             Msg::End if state.is_idle() => {
                 state.is_ending = true;
@@ -302,7 +302,7 @@ impl State {
         !has_messages && !self.is_reading && !self.has_more
     }
 
-    const fn lane(&mut self, lane: Lane) -> &mut WaitingMessages {
+    const fn waiting_list(&mut self, lane: Lane) -> &mut WaitingMessages {
         match lane {
             Lane::Main => &mut self.waiting,
             Lane::Forwarded => &mut self.forwarded,
@@ -311,7 +311,7 @@ impl State {
 
     /// A cursor over all of the domain's recipients in the due index.
     fn cursor_over_all(&self) -> DueCursor {
-        due_since(&self.args.node, self.args.tenant, &self.domain, Timestamp::EPOCH)
+        due_cursor_since(&self.args.node, self.args.tenant, &self.domain, Timestamp::EPOCH)
     }
 
     fn wake(&mut self, due: Option<DueCursor>) {
@@ -329,7 +329,7 @@ impl State {
 
     /// Handles the result of a read of the due index: messages that the queue does not know yet are added to the main waiting list
     /// ([`Lane::Main`]).
-    fn add_due(&mut self, due: DueMessages) {
+    fn add_due_messages(&mut self, due: DueMessages) {
         self.is_reading = false;
         self.pause = due.pause;
         self.has_more |= due.has_more;
@@ -365,7 +365,7 @@ impl State {
         let summary = end.unwrap_or_else(|error| DeliverySummary::crashed(Lane::Main, messages, error));
         let lane = summary.lane;
         if !summary.has_connected {
-            self.lane(lane).connecting.set(false);
+            self.waiting_list(lane).connecting.set(false);
         }
 
         // The domain is paused or its servers are busy, so nothing can be sent now. The messages stay in the spool, where a later
@@ -392,13 +392,13 @@ impl State {
             self.forwarded.push_back(message);
         }
         for message in summary.again.into_iter().rev() {
-            self.lane(lane).push_front(message);
+            self.waiting_list(lane).push_front(message);
         }
         if let Some((message, error)) = summary.crash {
             QUEUE_DELIVERIES_DIED.count(1);
-            ctx.task_crashed(error, crash_subject(message));
+            ctx.task_crashed(error, crash_count_key(message));
             // The message that caused the crash goes to the back of its waiting list, so that it does not delay other messages.
-            self.lane(lane).push_back(message);
+            self.waiting_list(lane).push_back(message);
         }
         for message in messages {
             if self.again.remove(message) {
@@ -414,12 +414,12 @@ impl State {
         }
 
         for lane in [Lane::Main, Lane::Forwarded] {
-            while self.lane(lane).is_ready() {
-                self.deliver(ctx, lane);
+            while self.waiting_list(lane).may_start_delivery() {
+                self.start_delivery_task(ctx, lane);
             }
         }
         if self.has_more && self.waiting.is_empty() && self.forwarded.len() < MAX_SKIPPED_FORWARDED_MESSAGES {
-            self.read(ctx);
+            self.start_reading_due_messages(ctx);
         }
 
         if !self.is_idle() {
@@ -430,7 +430,7 @@ impl State {
     }
 
     /// Starts a task that delivers some of the waiting messages and sends [`Msg::Ended`].
-    fn deliver(&mut self, ctx: &Context<Msg>, lane: Lane) {
+    fn start_delivery_task(&mut self, ctx: &Context<Msg>, lane: Lane) {
         let config = ctx.settings().shared_of::<Config>();
 
         let most = if self.is_webhook() {
@@ -438,12 +438,12 @@ impl State {
         } else {
             MAX_MESSAGES_PER_DELIVERY
         };
-        let messages = self.lane(lane).take(most);
+        let messages = self.waiting_list(lane).take_delivery_batch(most);
         self.active.extend(&messages);
-        let connecting = self.lane(lane).connecting.clone();
+        let connecting = self.waiting_list(lane).connecting.clone();
         connecting.set(!self.is_webhook() || self.active.len() >= MAX_WEBHOOK_REQUESTS);
 
-        let crashes = messages.iter().map(|id| (*id, Crashes::of(ctx, *id)));
+        let crashes = messages.iter().map(|id| (*id, Crashes::caused_by(ctx, *id)));
         let delivery = Delivery {
             crashes: crashes.filter(|(_, crashes)| crashes.count > 0).collect(),
             node: self.args.node.clone(),
@@ -474,7 +474,7 @@ impl State {
     }
 
     /// Reads the due index in a task, which sends [`Msg::Due`].
-    fn read(&mut self, ctx: &Context<Msg>) {
+    fn start_reading_due_messages(&mut self, ctx: &Context<Msg>) {
         if self.is_reading {
             return;
         }
@@ -496,7 +496,8 @@ impl State {
         let time = QueueTime::of(&node.clock);
         let queue = ctx.address();
         self.tasks.spawn("read", async move {
-            let read = move |store: &Store| read_mail(store, &config, tenant, domain, rest, time, late);
+            let read =
+                move |store: &Store| read_due_messages(store, &config, tenant, domain, rest, time, late);
             let due = node.try_read(read).await.unwrap_or_else(|error| {
                 tracing::error!(target: "angarium::queue", why = %error, "cannot read the spool");
                 // With an empty result the queue stops as idle, and the scheduler starts it again later.
@@ -510,7 +511,7 @@ impl State {
 
 /// Reads which of a domain's messages are due. While the domain is paused, returns only the messages older than `late`. Does
 /// blocking reads of the store.
-fn read_mail(
+fn read_due_messages(
     store: &Store,
     config: &Config,
     tenant: TenantId,
@@ -534,7 +535,14 @@ fn read_mail(
                     let accepted = message.id().timestamp();
                     accepted + late <= time.latest() || accepted > time.latest() + MAX_CLOCK_OFFSET
                 };
-                due_messages(&view, tenant, &queue, now, is_late, MAX_LATE_MESSAGES)?
+                due_messages(
+                    &view,
+                    tenant,
+                    &queue,
+                    now,
+                    is_late,
+                    MAX_MESSAGES_CHECKED_DURING_PAUSE,
+                )?
             }
         };
         return Ok(DueMessages {
@@ -550,7 +558,7 @@ fn read_mail(
         // Reading from the saved position has failed, or a first read has found nothing, so search the domain's due mail from the
         // beginning. The index may be damaged, or was written under a wrong clock or by a former member of the cluster.
         _ => (
-            read_due(store, config, tenant, &queue, time, READ_PAGE_SIZE)?.rows,
+            read_due_recipients(store, config, tenant, &queue, time, READ_PAGE_SIZE)?.rows,
             false,
         ),
     };

@@ -18,7 +18,7 @@ use smtp::client::{ClientPhase, ServerReply};
 use self::{
     ActualMeaning::{NoSuchAddress, Throttled, Wait},
     SessionPhases::{All, FromRecipient, OnlyRecipient},
-    block_texts::is_block,
+    block_texts::is_ip_block,
     topics::{Topic, Topics},
 };
 
@@ -150,12 +150,12 @@ pub(crate) fn classify_refusal(
     is_for_one: bool,
 ) -> ClassifiedRefusal {
     let reply = &*without_footer(reply);
-    let text = plain_text(reply);
-    let topics = Topics::of(&text);
+    let text = normalise_reply_text(reply);
+    let topics = Topics::find_in(&text);
     let known = MISLEADING_REPLIES.iter().find(|(phases, beginning, words, _)| {
         phases.include(phase) && text.starts_with(beginning) && text.contains(words)
     });
-    let is_block = is_block(&reply.to_string());
+    let is_block = is_ip_block(&reply.to_string());
 
     let status = status_by_codes(reply);
     let cause = failed_check(status, &topics, is_block);
@@ -170,14 +170,14 @@ pub(crate) fn classify_refusal(
     match known {
         Some((.., NoSuchAddress)) => judgement.status = EnhancedCode::new(5, 1, 1),
         Some((.., Wait)) => judgement.status.class = 4,
-        Some((.., Throttled)) => judgement.throttle(),
+        Some((.., Throttled)) => judgement.mark_as_throttled(),
         // A blocked IP address and missing reverse DNS are retried: the administrator can fix both, and nothing is wrong with the
         // message.
         None if is_block || cause == Some(RefusalCause::ReverseName) => {
             judgement.status.class = 4;
             judgement.scope = Scope::ServerAddress;
         }
-        None if asks_for_less_mail(phase, reply, &topics) => judgement.throttle(),
+        None if asks_for_less_mail(phase, reply, &topics) => judgement.mark_as_throttled(),
         None if has_too_many_recipients(phase, reply, &topics) => {
             judgement.status.class = 4;
             judgement.wants_further_transaction = true;
@@ -205,7 +205,7 @@ pub(crate) fn classify_refusal(
 }
 
 impl ClassifiedRefusal {
-    const fn throttle(&mut self) {
+    const fn mark_as_throttled(&mut self) {
         self.status.class = 4;
         self.scope = Scope::ServerAddress;
         self.is_throttled = true;
@@ -214,7 +214,7 @@ impl ClassifiedRefusal {
 
 /// Replaces a status that would suppress the recipient, if the reply names only the sender's address. Many servers check the sender
 /// only at RCPT.
-pub(crate) fn status_for_envelope(
+pub(crate) fn correct_status_if_sender_refused(
     status: EnhancedCode,
     reply: &str,
     sender: &str,
@@ -400,8 +400,8 @@ fn status_by_text(status: EnhancedCode, cause: Option<RefusalCause>, topics: &To
 
 /// Whether a refusal may be due to earlier messages on the same connection: the server has lost track of the transaction, or limits
 /// the number of messages in a session.
-pub(crate) fn may_concern_connection(phase: ClientPhase, reply: &ServerReply) -> bool {
-    phase == ClientPhase::Mail || reply.code == 503 || is_session_limit(&plain_text(reply))
+pub(crate) fn may_be_due_to_connection_reuse(phase: ClientPhase, reply: &ServerReply) -> bool {
+    phase == ClientPhase::Mail || reply.code == 503 || is_session_limit(&normalise_reply_text(reply))
 }
 
 fn is_session_limit(text: &str) -> bool {
@@ -418,7 +418,7 @@ pub(crate) fn recognised_phrases(reply: &ServerReply) -> Vec<&'static str> {
         return Vec::new();
     }
     let reply = &*without_footer(reply);
-    let text = plain_text(reply);
+    let text = normalise_reply_text(reply);
 
     let mut found = Vec::new();
     for (_, beginning, words, _) in MISLEADING_REPLIES {
@@ -426,7 +426,7 @@ pub(crate) fn recognised_phrases(reply: &ServerReply) -> Vec<&'static str> {
             found.push(*words);
         }
     }
-    for phrase in Topics::of(&text).phrases() {
+    for phrase in Topics::find_in(&text).phrases() {
         if !found.contains(&phrase) {
             found.push(phrase);
         }
@@ -434,7 +434,7 @@ pub(crate) fn recognised_phrases(reply: &ServerReply) -> Vec<&'static str> {
     if is_session_limit(&text) {
         found.push("session limit");
     }
-    if is_block(&reply.to_string()) {
+    if is_ip_block(&reply.to_string()) {
         found.push("banned sending IP");
     }
     found
@@ -472,9 +472,9 @@ fn status_by_codes(reply: &ServerReply) -> EnhancedCode {
 
 /// Normalises a reply to one lower-case line with its codes only once, because a line can end in the middle of a phrase. Mail
 /// addresses are left out, because servers repeat the envelope addresses, which the sender chooses.
-fn plain_text(reply: &ServerReply) -> String {
+fn normalise_reply_text(reply: &ServerReply) -> String {
     let status = reply.enhanced_code().map(|status| status.to_string());
-    let lines = without_quoted_names(&Vec::from_iter(reply.lines()).join(" "));
+    let lines = without_quoted_local_parts(&Vec::from_iter(reply.lines()).join(" "));
 
     let mut text = format!("{} ", reply.code);
     for (place, word) in lines.split_whitespace().enumerate() {
@@ -487,7 +487,7 @@ fn plain_text(reply: &ServerReply) -> String {
 }
 
 /// Removes quoted local parts, in which a sender could hide whole phrases, as in `"your ip"@example.org`.
-fn without_quoted_names(text: &str) -> String {
+fn without_quoted_local_parts(text: &str) -> String {
     match (text.find('"'), text.rfind("\"@")) {
         (Some(start), Some(end)) if start < end => {
             let before = text.get(..start).unwrap_or_default();

@@ -41,12 +41,12 @@ use crate::{
 };
 
 /// How often the reporter saves its counts and sends the reports that are due.
-const WORK_INTERVAL: Duration = Duration::from_secs(5 * 60);
+const SAVE_AND_SEND_INTERVAL: Duration = Duration::from_secs(5 * 60);
 const SECONDS_PER_DAY: u64 = 24 * 60 * 60;
 /// Reports are spread over this period after midnight UTC, so that no domain gets the reports of all senders at once. RFC 8460 §4.1
-const SPREAD_SECONDS: u64 = 4 * 60 * 60;
-/// The maximum number of reports that are sent in one `WORK_INTERVAL`.
-const MAX_REPORTS: usize = 100;
+const SENDING_WINDOW_SECONDS: u64 = 4 * 60 * 60;
+/// The maximum number of reports that are sent in one `SAVE_AND_SEND_INTERVAL`.
+const MAX_REPORTS_PER_INTERVAL: usize = 100;
 
 /// The parts of daily reporting that differ between TLS reports and DMARC reports.
 pub trait ReportKind: Clone + Send + Sync + 'static {
@@ -111,7 +111,7 @@ impl<K: ReportKind> Actor for DailyReporter<K> {
     type State = State<K>;
 
     async fn pre_start(ctx: &Context<Msg>, args: Args<K>) -> Result<State<K>, ActorError> {
-        let timer = ctx.after(WORK_INTERVAL, Msg::Work);
+        let timer = ctx.after(SAVE_AND_SEND_INTERVAL, Msg::Work);
         Ok(State { args, timer })
     }
 
@@ -124,7 +124,7 @@ impl<K: ReportKind> Actor for DailyReporter<K> {
         {
             tracing::warn!(target: "angarium::outbound", topic = ?K::TOPIC, why = %error, "cannot make reports");
         }
-        state.timer = ctx.after(WORK_INTERVAL, Msg::Work);
+        state.timer = ctx.after(SAVE_AND_SEND_INTERVAL, Msg::Work);
         Ok(())
     }
 }
@@ -136,7 +136,7 @@ fn daily_record_name(day: u64, domain: &str) -> String {
 
 impl<K: ReportKind> Args<K> {
     async fn save_counts_and_send_reports(&self, config: &Config, actor: &str) -> Result<(), Problem> {
-        self.save(self.node.clock.steady().as_secs() / SECONDS_PER_DAY)
+        self.save_counts(self.node.clock.steady().as_secs() / SECONDS_PER_DAY)
             .await?;
         if !self.node.is_leading() {
             return Ok(());
@@ -145,17 +145,25 @@ impl<K: ReportKind> Args<K> {
         // Use the earlier of the system time and the steady time (which ignores clock jumps): a report that is sent before its day
         // has ended would be followed by a second report with the same id.
         let now = self.node.clock.earliest();
-        let read = |store: &Store| all_saved(&store.snapshot(), &K::TABLE, SYSTEM_TENANT, None, MAX_REPORTS);
+        let read = |store: &Store| {
+            all_saved(
+                &store.snapshot(),
+                &K::TABLE,
+                SYSTEM_TENANT,
+                None,
+                MAX_REPORTS_PER_INTERVAL,
+            )
+        };
         for (name, counts) in self.node.try_read(read).await?.rows {
             let (day, domain) = name.split_once(' ').unwrap_or_default();
             let begin = day.parse().unwrap_or(0) * SECONDS_PER_DAY;
-            let delay = u64::from(crc32fast::hash(domain.as_bytes())) % SPREAD_SECONDS;
+            let delay = u64::from(crc32fast::hash(domain.as_bytes())) % SENDING_WINDOW_SECONDS;
             if now < Timestamp::from_secs(begin + SECONDS_PER_DAY + delay) {
                 continue;
             }
 
             let connector = self.pool.connector(config)?;
-            let reported = self.report(config, &connector, actor, begin, domain, &counts);
+            let reported = self.send_domain_report(config, &connector, actor, begin, domain, &counts);
             if let Err(error) = reported.await {
                 tracing::info!(target: "angarium::outbound", topic = ?K::TOPIC, domain, why = %error, "report not sent");
             }
@@ -165,7 +173,7 @@ impl<K: ReportKind> Args<K> {
     }
 
     /// Adds the counts collected in memory to the saved records of `day`, for the domains that want reports.
-    async fn save(&self, day: u64) -> Result<(), Problem> {
+    async fn save_counts(&self, day: u64) -> Result<(), Problem> {
         // All nodes of a cluster update the same records, so take the cluster-wide lock.
         let _lock = self.node.lock(K::CLASS).await?;
 
@@ -190,7 +198,7 @@ impl<K: ReportKind> Args<K> {
 
     /// Sends a report to every address that the domain has published, even if sending to one address fails. Returns the first
     /// error.
-    async fn report(
+    async fn send_domain_report(
         &self,
         config: &Config,
         connector: &Connector,
@@ -227,7 +235,7 @@ impl<K: ReportKind> Args<K> {
                         file_name: &file_name,
                         file: &file,
                     };
-                    self.send(actor, &mail, &keys).await
+                    self.sign_and_queue_report(actor, &mail, &keys).await
                 }
                 ReportAddress::Web(url) => connector
                     .upload_report(&url, file.clone())
@@ -240,7 +248,12 @@ impl<K: ReportKind> Args<K> {
     }
 
     /// Signs a report mail with DKIM and puts it into the queue.
-    async fn send(&self, actor: &str, mail: &ReportMail<'_>, keys: &DomainKeys) -> Result<(), Problem> {
+    async fn sign_and_queue_report(
+        &self,
+        actor: &str,
+        mail: &ReportMail<'_>,
+        keys: &DomainKeys,
+    ) -> Result<(), Problem> {
         let ReportMail { id, from, to, .. } = *mail;
         let (tenant, routes) = match (self.directory.look_up_and_resolve(to).await, to.domain()) {
             (Resolution::Local(tenant, routes), _) => (tenant, routes),

@@ -35,15 +35,20 @@ pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(24 * 60 * 60);
 pub(crate) const RETRY_JITTER: f64 = 0.1;
 
 /// How many recipients of a queue are checked for a due time that a wrong clock has set.
-const MAX_EXAMINED_RECIPIENTS: usize = 10_000;
+const MAX_RECIPIENTS_CHECKED_FOR_CLOCK_ERROR: usize = 10_000;
 
 /// In a cluster, messages whose id is younger than this (or in the future) are checked for a wrong due time, because a node's clock
 /// may have jumped while they arrived.
-const MAX_EXAMINED_MESSAGE_AGE: Duration = Duration::from_secs(10 * 60);
+const MAX_AGE_CHECKED_FOR_CLOCK_ERROR: Duration = Duration::from_secs(10 * 60);
 
 /// Builds a cursor over a domain's due index from `since` onwards, for the mail that any current member of the cluster has
 /// accepted. The mail of former members is found when the scheduler reads the index.
-pub(crate) fn due_since(node: &Node, tenant: TenantId, domain: &DomainName, since: Timestamp) -> DueCursor {
+pub(crate) fn due_cursor_since(
+    node: &Node,
+    tenant: TenantId,
+    domain: &DomainName,
+    since: Timestamp,
+) -> DueCursor {
     let destination = Destination::Remote(domain.clone());
     let of = |partition| DueCursor::new(tenant, partition, &destination, since);
     let mut cursor = of(Partition::of_message(node.ids.id()));
@@ -55,7 +60,7 @@ pub(crate) fn due_since(node: &Node, tenant: TenantId, domain: &DomainName, sinc
 
 /// Whether a wait that began at `set_at` and lasts until `due` is still running. A wait that began while the clock was far ahead
 /// does not count.
-pub(crate) fn is_waiting(set_at: Timestamp, due: Timestamp, now: Timestamp) -> bool {
+pub(crate) fn is_wait_running(set_at: Timestamp, due: Timestamp, now: Timestamp) -> bool {
     due > now.max(set_at) && set_at <= now + MAX_CLOCK_OFFSET
 }
 
@@ -79,10 +84,10 @@ pub(crate) fn must_wait(message: &SpoolMessage, recipient: &SpoolRecipient, time
         (Some(hold), _) if is_scheduled_by_sender(message, recipient) => {
             due > time.for_hold(hold, message.arrived)
         }
-        (_, Some(last)) => is_waiting(last.at, due, time.system()),
+        (_, Some(last)) => is_wait_running(last.at, due, time.system()),
         // The mail was scheduled and has been released for sending, so it is due whatever the clock said at that moment.
         (Some(_), None) => false,
-        (None, None) => is_waiting(message.arrived, due, time.system()),
+        (None, None) => is_wait_running(message.arrived, due, time.system()),
     }
 }
 
@@ -105,7 +110,7 @@ fn longest_wait(config: &Config, queue: &Destination) -> Duration {
 
 /// Reads up to `limit` due recipients of a queue. If the due index is damaged, scans the whole spool instead. Does blocking reads
 /// of the store.
-pub(crate) fn read_due(
+pub(crate) fn read_due_recipients(
     store: &Store,
     config: &Config,
     tenant: TenantId,
@@ -113,7 +118,7 @@ pub(crate) fn read_due(
     time: QueueTime,
     limit: usize,
 ) -> Result<DuePage, StoreError> {
-    read_due_in(
+    read_due_recipients_in_snapshot(
         &store.snapshot(),
         store.is_replica(),
         config,
@@ -124,9 +129,9 @@ pub(crate) fn read_due(
     )
 }
 
-/// Reads up to `limit` due recipients of a queue as [`read_due`] does, but from a snapshot of the store that the caller reuses for
+/// Reads up to `limit` due recipients of a queue as [`read_due_recipients`] does, but from a snapshot of the store that the caller reuses for
 /// many queues.
-pub(crate) fn read_due_in(
+pub(crate) fn read_due_recipients_in_snapshot(
     view: &View,
     is_replica: bool,
     config: &Config,
@@ -198,7 +203,7 @@ impl DueSearch<'_> {
             self.tenant,
             self.queue,
             horizon,
-            MAX_EXAMINED_RECIPIENTS,
+            MAX_RECIPIENTS_CHECKED_FOR_CLOCK_ERROR,
         )?;
         self.fill_page(&mut page, far.into_iter().filter(|row| self.is_due(row)));
 
@@ -210,10 +215,10 @@ impl DueSearch<'_> {
                 self.tenant,
                 self.queue,
                 now + MAX_CLOCK_OFFSET,
-                MAX_EXAMINED_RECIPIENTS,
+                MAX_RECIPIENTS_CHECKED_FOR_CLOCK_ERROR,
             )?;
             let is_new = |row: &DueRow| {
-                row.due < horizon && row.message.id().timestamp() + MAX_EXAMINED_MESSAGE_AGE > now
+                row.due < horizon && row.message.id().timestamp() + MAX_AGE_CHECKED_FOR_CLOCK_ERROR > now
             };
             self.fill_page(
                 &mut page,
@@ -232,7 +237,7 @@ impl DueSearch<'_> {
             self.tenant,
             self.queue,
             now,
-            self.limit.max(MAX_EXAMINED_RECIPIENTS),
+            self.limit.max(MAX_RECIPIENTS_CHECKED_FOR_CLOCK_ERROR),
         )?;
 
         let mut page = DuePage {

@@ -46,7 +46,7 @@ use crate::{
 
 /// The category of the hold reason for scheduled mail that may no longer be sent (see [`Obstacle`]). No other hold of submitted
 /// mail has this category, so the category identifies such holds.
-const HOLD_KIND: ReasonKind = ReasonKind::Refused;
+const STOPPED_MAIL_REASON_KIND: ReasonKind = ReasonKind::Refused;
 
 /// How long the store remembers that a sender was notified of held mail. The other recipients of the message become due long before
 /// that.
@@ -110,7 +110,7 @@ impl StoppedMail {
         let check = || {
             let snapshot = directory.snapshot();
             let own = node.clone();
-            node.try_read(move |store| Self::check(&own, store, &snapshot, tenant, message))
+            node.try_read(move |store| Self::check_sender_rights(&own, store, &snapshot, tenant, message))
         };
         if check().await?.is_none() {
             return Ok(None);
@@ -139,11 +139,11 @@ impl StoppedMail {
     /// Fails if the notice cannot be written.
     pub async fn notice_of_return(&self, node: &Node, directory: &Directory) -> Result<Command, Problem> {
         let advice = "It is in your Drafts. If it is yours, you can send it again from there.";
-        self.notice(node, directory, advice).await
+        self.build_notice_command(node, directory, advice).await
     }
 
     /// Checks the sender's credential and addresses once, against this snapshot of the directory. Does blocking reads of the store.
-    fn check(
+    fn check_sender_rights(
         node: &Node,
         store: &Store,
         directory: &DirectorySnapshot,
@@ -206,7 +206,7 @@ impl StoppedMail {
     }
 
     /// Notifies the sender that the scheduled mail is held. One notice covers all recipients of the message.
-    async fn report_hold(&self, node: &Node, directory: &Directory) -> Result<(), Problem> {
+    async fn notify_sender_of_hold(&self, node: &Node, directory: &Directory) -> Result<(), Problem> {
         let name = format!("{}/held/{}", self.sender, self.message);
         if node.read_saved(TRACKED, self.tenant, &name).await?.is_some() {
             return Ok(());
@@ -219,7 +219,7 @@ impl StoppedMail {
             "It is held in the queue as {}.\r\nYour administrator can send or delete it.",
             self.message
         );
-        let notice = self.notice(node, directory, &advice).await?;
+        let notice = self.build_notice_command(node, directory, &advice).await?;
 
         match node
             .propose(Command::Batch(Batch(vec![Command::Save(mark), notice])))
@@ -231,7 +231,12 @@ impl StoppedMail {
         }
     }
 
-    async fn notice(&self, node: &Node, directory: &Directory, advice: &str) -> Result<Command, Problem> {
+    async fn build_notice_command(
+        &self,
+        node: &Node,
+        directory: &Directory,
+        advice: &str,
+    ) -> Result<Command, Problem> {
         let to = directory.snapshot().address(self.sender).cloned();
         let to = to.ok_or_else(|| Problem::unavailable(Ended::NotLoaded.to_string()))?;
         let id: MessageId = node.ids.id();
@@ -307,20 +312,24 @@ async fn reason_to_hold(
     let Some(stopped) = StoppedMail::find(node, directory, tenant, id).await? else {
         return Ok(None);
     };
-    let released = node.try_read(move |store| were_released(&store.snapshot(), tenant, id, &recipients));
+    let released = node
+        .try_read(move |store| were_released_by_administrator(&store.snapshot(), tenant, id, &recipients));
     if released.await? {
         return Ok(None);
     }
 
     // Notify the sender before the hold is recorded, so that a crash between the two steps cannot lose the notice.
-    stopped.report_hold(node, directory).await?;
+    stopped.notify_sender_of_hold(node, directory).await?;
     let reason = format!("it was to be sent later, but {}", stopped.obstacle);
-    Ok(Some(Reason::new(HOLD_KIND, truncate_for_record(reason))))
+    Ok(Some(Reason::new(
+        STOPPED_MAIL_REASON_KIND,
+        truncate_for_record(reason),
+    )))
 }
 
 /// Whether all these due recipients were held for an [`Obstacle`] before, which means that an administrator has released the mail.
 /// Does blocking reads of the store.
-fn were_released(
+fn were_released_by_administrator(
     view: &View,
     tenant: TenantId,
     message: MessageId,
@@ -328,7 +337,7 @@ fn were_released(
 ) -> Result<bool, Problem> {
     let mut holds = trail::of_message(view, tenant, message)?;
     holds.retain(
-        |(_, step)| matches!(&step.event, TrailEvent::Settled(Settlement::Held { why }) if why.kind == HOLD_KIND),
+        |(_, step)| matches!(&step.event, TrailEvent::Settled(Settlement::Held { why }) if why.kind == STOPPED_MAIL_REASON_KIND),
     );
 
     let was_held = |number: &RecipientNumber| holds.iter().any(|(key, _)| key.recipient == Some(*number));

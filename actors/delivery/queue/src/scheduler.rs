@@ -25,7 +25,7 @@ use supervision::{Actor, ActorError, Context, Dynamic, Inspection, Tasks};
 
 use crate::{
     remote::{self, RemoteQueue, StartCursors},
-    schedule::{LONGEST_RETRY, READ_INTERVAL, ReadTimer, due_since, read_due_in},
+    schedule::{LONGEST_RETRY, READ_INTERVAL, ReadTimer, due_cursor_since, read_due_recipients_in_snapshot},
     time::QueueTime,
 };
 
@@ -34,18 +34,18 @@ pub const MAX_QUEUES: usize = 256;
 
 /// How many paused domains the scheduler remembers. New mail for any other paused domain starts a queue, which finds the pause and
 /// stops.
-const MAX_PAUSES: usize = 16_384;
+const MAX_REMEMBERED_PAUSED_DOMAINS: usize = 16_384;
 
 /// With more running queues than this, some queues may have given up because too many waited for the same servers. The scheduler
 /// then reads the due index more often.
-const MANY_QUEUES: usize = 64;
+const CROWDED_QUEUE_COUNT: usize = 64;
 
 /// The wait before the scheduler looks again for domains whose queues could not be started or had to give up.
-const CROWDED_INTERVAL: Duration = Duration::from_secs(1);
+const READ_INTERVAL_WHEN_CROWDED: Duration = Duration::from_secs(1);
 
 /// After a read of the due index, the scheduler rests this many times as long as the read took. With many domains it therefore uses
 /// about 5 % of a thread.
-const REST_PER_READ_TIME: u32 = 20;
+const IDLE_TO_READ_TIME_RATIO: u32 = 20;
 
 /// The actor messages that the scheduler handles.
 pub enum Msg {
@@ -141,9 +141,9 @@ impl Actor for Scheduler {
         match msg {
             Msg::Due(domain, due) => state.handle_due(ctx, domain, due),
             Msg::Paused(domain, until) => state.handle_paused(ctx, domain, until),
-            Msg::Missed => state.handle_missed(ctx),
-            Msg::Read => state.read(ctx),
-            Msg::Found(found) => state.handle_found(ctx, found),
+            Msg::Missed => state.handle_lost_notifications(ctx),
+            Msg::Read => state.start_reading_due_domains(ctx),
+            Msg::Found(found) => state.handle_due_domains(ctx, found),
         }
         Ok(())
     }
@@ -164,20 +164,20 @@ impl State {
 
         let earliest = self.pauses.get(&domain).map_or(due, |until| due.max(*until));
         if earliest > self.args.node.clock.timestamp() {
-            self.read_at(ctx, earliest);
+            self.schedule_read_at(ctx, earliest);
             return;
         }
 
-        let cursor = due_since(&self.args.node, self.args.tenant, &domain, due);
-        let is_running = self.start(&domain, cursor);
-        if !is_running || self.is_crowded() {
-            self.read_after(ctx, CROWDED_INTERVAL);
+        let cursor = due_cursor_since(&self.args.node, self.args.tenant, &domain, due);
+        let is_running = self.start_or_wake_queue(&domain, cursor);
+        if !is_running || self.has_many_running_queues() {
+            self.schedule_read_after(ctx, READ_INTERVAL_WHEN_CROWDED);
         }
     }
 
     fn handle_paused(&mut self, ctx: &Context<Msg>, domain: DomainName, until: Timestamp) {
         let was_known = self.pauses.remove(&domain).is_some();
-        if was_known || self.pauses.len() < MAX_PAUSES {
+        if was_known || self.pauses.len() < MAX_REMEMBERED_PAUSED_DOMAINS {
             self.pauses.insert(domain.clone(), until);
         }
 
@@ -188,17 +188,17 @@ impl State {
     }
 
     /// Recovers from lost notifications: any pause may have ended, and any running queue may have new mail.
-    fn handle_missed(&mut self, ctx: &Context<Msg>) {
+    fn handle_lost_notifications(&mut self, ctx: &Context<Msg>) {
         self.pauses.clear();
         for queue in self.args.queues.all_running() {
             let _ = queue.cast(remote::Msg::Wake(None));
         }
-        self.read(ctx);
+        self.start_reading_due_domains(ctx);
     }
 
     /// Starts the queue of a domain, or tells the running queue that more mail is due. Returns `false` if the caller must try again
     /// later.
-    fn start(&self, domain: &DomainName, due: DueCursor) -> bool {
+    fn start_or_wake_queue(&self, domain: &DomainName, due: DueCursor) -> bool {
         let queue = self.args.queues.address(domain.as_str());
         if queue.cast(remote::Msg::Wake(Some(due.clone()))).is_ok() {
             return true;
@@ -217,14 +217,14 @@ impl State {
         self.args.queues.count() > 0 || !self.args.node.divides_work()
     }
 
-    fn is_crowded(&self) -> bool {
-        self.args.queues.count() > MANY_QUEUES
+    fn has_many_running_queues(&self) -> bool {
+        self.args.queues.count() > CROWDED_QUEUE_COUNT
     }
 
     /// Reads the due index in a task, which sends [`Msg::Found`].
-    fn read(&mut self, ctx: &Context<Msg>) {
+    fn start_reading_due_domains(&mut self, ctx: &Context<Msg>) {
         if self.is_reading {
-            return self.read_after(ctx, CROWDED_INTERVAL);
+            return self.schedule_read_after(ctx, READ_INTERVAL_WHEN_CROWDED);
         }
         self.is_reading = true;
         self.is_notified = false;
@@ -253,16 +253,16 @@ impl State {
     }
 
     /// Starts the queues of the domains that were found, and plans the next read.
-    fn handle_found(&mut self, ctx: &Context<Msg>, found: DueDomains) {
+    fn handle_due_domains(&mut self, ctx: &Context<Msg>, found: DueDomains) {
         self.is_reading = false;
-        self.rest_until = self.args.node.clock.timestamp() + found.took * REST_PER_READ_TIME;
+        self.rest_until = self.args.node.clock.timestamp() + found.took * IDLE_TO_READ_TIME_RATIO;
 
         // Only a search that began at the first domain can show that there is no mail at all.
         let is_from_start = self.last.is_none();
         let has_mail = found.has_any || self.is_notified || !is_from_start;
         self.args.has_mail.store(has_mail, Relaxed);
 
-        let room = MAX_PAUSES.saturating_sub(self.pauses.len());
+        let room = MAX_REMEMBERED_PAUSED_DOMAINS.saturating_sub(self.pauses.len());
         for (domain, until) in found.paused.into_iter().take(room) {
             // If a notification has already told us until when the domain is paused, keep that time: it is newer than this read.
             self.pauses.entry(domain).or_insert(until);
@@ -272,8 +272,8 @@ impl State {
             self.pauses.remove(&domain);
             let destination = Destination::Remote(domain.clone());
             let everything = DueCursor::new(self.args.tenant, partition, &destination, Timestamp::EPOCH);
-            if !self.start(&domain, everything) {
-                return self.read_after(ctx, CROWDED_INTERVAL);
+            if !self.start_or_wake_queue(&domain, everything) {
+                return self.schedule_read_after(ctx, READ_INTERVAL_WHEN_CROWDED);
             }
             self.last = Some((partition, domain));
         }
@@ -282,25 +282,25 @@ impl State {
         }
 
         // More due domains may follow the last one found, or precede the domain at which this search began. Then search again soon.
-        let may_have_more = found.has_more || !is_from_start || self.is_crowded();
+        let may_have_more = found.has_more || !is_from_start || self.has_many_running_queues();
         let wait = if may_have_more {
-            CROWDED_INTERVAL
+            READ_INTERVAL_WHEN_CROWDED
         } else {
             READ_INTERVAL
         };
-        self.read_after(ctx, wait);
+        self.schedule_read_after(ctx, wait);
 
         let in_cluster = self.args.node.cluster.as_ref().and(found.next_of_all);
         if let Some(next) = in_cluster.or(found.next) {
-            self.read_at(ctx, next);
+            self.schedule_read_at(ctx, next);
         }
     }
 
-    fn read_after(&mut self, ctx: &Context<Msg>, wait: Duration) {
-        self.read_at(ctx, self.args.node.clock.timestamp() + wait);
+    fn schedule_read_after(&mut self, ctx: &Context<Msg>, wait: Duration) {
+        self.schedule_read_at(ctx, self.args.node.clock.timestamp() + wait);
     }
 
-    fn read_at(&mut self, ctx: &Context<Msg>, due: Timestamp) {
+    fn schedule_read_at(&mut self, ctx: &Context<Msg>, due: Timestamp) {
         self.timer.set(ctx, due.max(self.rest_until), Msg::Read);
     }
 }
@@ -328,12 +328,13 @@ fn due_domains(
         found.has_any = true;
 
         if let Some(pause) = pause(&view, tenant, domain)?.filter(|pause| pause.holds(time.system())) {
-            if found.paused.len() < MAX_PAUSES {
+            if found.paused.len() < MAX_REMEMBERED_PAUSED_DOMAINS {
                 found.paused.push((domain.clone(), pause.until));
             }
         } else {
             let queue = Destination::Remote(domain.clone());
-            let page = read_due_in(&view, store.is_replica(), config, tenant, &queue, time, 1)?;
+            let page =
+                read_due_recipients_in_snapshot(&view, store.is_replica(), config, tenant, &queue, time, 1)?;
             if !page.rows.is_empty() {
                 found.due.push(place.clone());
             }

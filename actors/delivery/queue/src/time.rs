@@ -146,7 +146,7 @@ impl QueueTime {
     }
 
     /// How long the queue has been trying to deliver a message to a recipient.
-    pub(crate) fn tried_for(
+    pub(crate) fn time_spent_trying(
         self,
         message: &SpoolMessage,
         recipient: &SpoolRecipient,
@@ -167,7 +167,7 @@ impl QueueTime {
     ) -> Timestamp {
         let expire = config.outbound.expire;
         if self.is_misdated(message, config) {
-            return self.system + expire.saturating_sub(self.tried_for(message, recipient, config));
+            return self.system + expire.saturating_sub(self.time_spent_trying(message, recipient, config));
         }
         message.first_due() + expire
     }

@@ -253,20 +253,22 @@ impl SmtpSession {
         }
 
         // DKIM signing comes after the scanners and the masking, because both may change the message.
-        let signed = self.sign(writing.signer, writing.author.as_ref()).await;
+        let signed = self
+            .create_dkim_signatures(writing.signer, writing.author.as_ref())
+            .await;
         let signatures = signed.map_err(|error| {
             tracing::error!(target: "angarium::smtp", message = %id, why = %error, "a message cannot be signed");
             table::LOCAL_ERROR
         })?;
 
         let sealed = &mut blob.sealed;
-        self.check_size(sealed.blob.octets).await?;
+        self.check_size_against_quota(sealed.blob.octets).await?;
         let spooled = self.build_queue_record(id, sealed.blob.clone(), signatures, findings);
         let mut spooled = spooled.ok_or(table::LOCAL_ERROR)?;
 
         let mut mask_records = Vec::new();
         if let Some(masked) = masked {
-            mask_records = Box::pin(self.remember_masked(&masked, &spooled)).await?;
+            mask_records = Box::pin(self.build_masked_conversation_records(&masked, &spooled)).await?;
             mask_envelope(&mut spooled, masked.mask);
         }
 
@@ -287,7 +289,7 @@ impl SmtpSession {
 
         let mut not_forwarded = Vec::new();
         if let Some(header) = &writing.collected_header {
-            Box::pin(self.check_post(&spooled, &header.bytes)).await?;
+            Box::pin(self.check_list_post(&spooled, &header.bytes)).await?;
             not_forwarded = self.check_forwarding(&mut spooled, &header.bytes)?;
         }
         Ok(CheckedMessage {
@@ -326,7 +328,7 @@ impl SmtpSession {
     }
 
     /// The DKIM-Signature fields of the message, with the keys of its author's domain.
-    async fn sign(
+    async fn create_dkim_signatures(
         &self,
         signer: Option<MessageSigner>,
         author: Option<&DomainName>,
@@ -376,7 +378,7 @@ impl SmtpSession {
         let server = &self.state.server;
         let transaction = server.transaction()?;
         let mail = &transaction.mail;
-        let (at, due) = arrival_and_due(&self.parts.node.clock, mail.options.hold);
+        let (at, due) = arrival_and_due_times(&self.parts.node.clock, mail.options.hold);
         let (screening, verdicts) = findings.finish();
 
         Some(Spooled {
@@ -403,12 +405,12 @@ impl SmtpSession {
             options: mail.options.clone(),
             signatures,
             screening,
-            recipients: self.addressees(transaction, id, self.parts.node.clock.steady()),
+            recipients: self.expanded_recipients(transaction, id, self.parts.node.clock.steady()),
         })
     }
 
     /// The recipients after the expansion of aliases, without duplicates.
-    fn addressees(
+    fn expanded_recipients(
         &self,
         transaction: &MailTransaction<Routes>,
         message: MessageId,
@@ -421,7 +423,7 @@ impl SmtpSession {
         let mut addressees = Vec::with_capacity(self.state.addressees);
 
         for recipient in transaction.recipients.iter() {
-            let Some(named) = self.address(&recipient.named) else {
+            let Some(named) = self.effective_recipient_address(&recipient.named) else {
                 continue;
             };
             let mut options = recipient.named.options.clone();
@@ -506,7 +508,7 @@ fn accepted_reply(message: MessageId) -> SmtpReply {
 
 /// The arrival time of a message, and the time at which its delivery may begin. While the system clock is in doubt, the two come
 /// from different estimates of the current time.
-fn arrival_and_due(clock: &Clock, hold: Option<Hold>) -> (Timestamp, Timestamp) {
+fn arrival_and_due_times(clock: &Clock, hold: Option<Hold>) -> (Timestamp, Timestamp) {
     let Some(hold) = hold else {
         // Unscheduled mail is due at once. Its arrival is the latest plausible time, so that a clock that is behind does not
         // shorten the message's lifetime in the queue.

@@ -91,12 +91,15 @@ impl IncomingMessage {
             .as_mut()
             .map(|header_end| header_end.repair(bytes));
         match repaired {
-            Some(Cow::Owned(repaired)) => self.write_repaired(&repaired.into(), hostname).await,
-            Some(Cow::Borrowed(_)) | None => self.write_repaired(bytes, hostname).await,
+            Some(Cow::Owned(repaired)) => {
+                self.filter_and_store_repaired_bytes(&repaired.into(), hostname)
+                    .await
+            }
+            Some(Cow::Borrowed(_)) | None => self.filter_and_store_repaired_bytes(bytes, hostname).await,
         }
     }
 
-    async fn write_repaired(
+    async fn filter_and_store_repaired_bytes(
         &mut self,
         bytes: &Bytes,
         hostname: &str,
@@ -115,7 +118,7 @@ impl IncomingMessage {
             stored = cleaner.feed(stored, false, hostname);
         }
 
-        self.push(&stored, claims).await
+        self.store_filtered_bytes(&stored, claims).await
     }
 
     async fn end(&mut self, hostname: &str) -> Result<Option<Claims>, WriteFailure> {
@@ -124,12 +127,16 @@ impl IncomingMessage {
         if let Some(cleaner) = &mut self.cleaner {
             rest = cleaner.feed(rest, true, hostname);
         }
-        self.push(&rest, claims).await
+        self.store_filtered_bytes(&rest, claims).await
     }
 
     /// Stores filtered bytes, and passes them to the DKIM signer and to the copy of the header, which need the text as it is
     /// stored.
-    async fn push(&mut self, bytes: &Bytes, claims: Option<Claims>) -> Result<Option<Claims>, WriteFailure> {
+    async fn store_filtered_bytes(
+        &mut self,
+        bytes: &Bytes,
+        claims: Option<Claims>,
+    ) -> Result<Option<Claims>, WriteFailure> {
         if let Some(signer) = &mut self.signer {
             signer.feed(bytes);
         }
@@ -288,7 +295,7 @@ impl SmtpSession {
             .transaction()
             .map(|transaction| transaction.recipients.as_slice());
         let recipient = match recipients {
-            Some([only]) => self.address(&only.named),
+            Some([only]) => self.effective_recipient_address(&only.named),
             _ => None,
         };
 
@@ -317,7 +324,7 @@ impl SmtpSession {
         };
 
         let written = writing.write(bytes, self.parts.home.as_str()).await;
-        self.check_written(written);
+        self.refuse_if_failed_or_forged(written);
     }
 
     /// Flushes the header repair and the other filters at the end of the text, and stores the bytes that they held back.
@@ -335,11 +342,11 @@ impl SmtpSession {
             return;
         };
         let written = writing.end(self.parts.home.as_str()).await;
-        self.check_written(written);
+        self.refuse_if_failed_or_forged(written);
     }
 
     /// Refuses the message if it could not be written, or if From or Sender belong to somebody else.
-    fn check_written(&mut self, written: Result<Option<Claims>, WriteFailure>) {
+    fn refuse_if_failed_or_forged(&mut self, written: Result<Option<Claims>, WriteFailure>) {
         match written {
             Ok(None) => {}
             Ok(Some(claims)) if self.may_use_author_addresses(&claims) => {}
@@ -353,7 +360,7 @@ impl SmtpSession {
 
     /// Refuses a message whose From or Sender the client may not use, and logs this as a security event.
     fn refuse_forged_author(&mut self, claims: &Claims) {
-        let access = self.access();
+        let access = self.credential_access();
         let mut authors = claims.from.iter().chain(&claims.sender);
         let (reason, reply) = if authors.all(|author| access.may_send(author)) {
             ("From or Sender is not the account's", forged_author_reply())

@@ -15,7 +15,7 @@ use store::{blob::SealedBlob, command::Spooled, record::spool::Route};
 use super::{Parts, RefusedMail, replies::unreadable_reply, scan::record_findings};
 
 /// The name that scanners get in place of a SASL mechanism, since no AUTH has taken place.
-const MECHANISM: &str = "local";
+const PSEUDO_SASL_MECHANISM: &str = "local";
 
 /// Scans a composed message, and records the verdicts in `spooled`. Returns the new text if a scanner has changed it.
 ///
@@ -89,7 +89,7 @@ fn sender_login(parts: &Parts, spooled: &Spooled) -> Option<Login> {
     Some(Login {
         account,
         name: directory.address(account)?.lookup_key().into(),
-        mechanism: MECHANISM,
+        mechanism: PSEUDO_SASL_MECHANISM,
     })
 }
 

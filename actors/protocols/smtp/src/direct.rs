@@ -28,9 +28,9 @@ pub use super::{
 };
 
 /// The message text is fed to the session in pieces of this many bytes.
-const PIECE_BYTES: usize = 64 << 10;
+const FEED_CHUNK_BYTES: usize = 64 << 10;
 /// The value of [`Refused::command`] when the message text was refused, rather than a command.
-const MESSAGE_TEXT: &str = "the message";
+const COMMAND_NAME_FOR_MESSAGE_TEXT: &str = "the message";
 
 /// Builds the session [`Parts`] of the first listener for a protocol, or returns `None` if there is no such listener.
 type MakeParts = dyn Fn(&Config, Protocol) -> Option<Parts> + Send + Sync;
@@ -102,7 +102,7 @@ impl Refused {
     /// Whether the message text was refused, rather than a command of the envelope.
     #[must_use]
     pub fn is_of_text(&self) -> bool {
-        self.command == MESSAGE_TEXT
+        self.command == COMMAND_NAME_FOR_MESSAGE_TEXT
     }
 
     /// Whether the message has to wait because a scanner has failed.
@@ -166,7 +166,7 @@ impl DirectMail {
     ) -> Result<Result<Spooled, Refused>, ActorError> {
         parts.refusals = None;
         let screener = parts.screener.clone().filter(|_| self.peer.is_some());
-        let mut session = self.start(parts);
+        let mut session = self.start_session(parts);
         session.direct_credential = credential.map(Box::new);
         // A dry run skips the checks for untrusted clients, except for this check of the sender address, which needs no DNS
         // lookup about the client.
@@ -177,12 +177,12 @@ impl DirectMail {
             )));
         }
 
-        if let Err(refused) = self.transfer(&mut session, settings).await {
+        if let Err(refused) = self.send_envelope_and_text(&mut session, settings).await {
             return Ok(Err(refused));
         }
         Ok(match session.finish_and_check().await? {
             CheckOutcome::Passed(checked) => Ok(checked.spooled),
-            CheckOutcome::Refused(reply) => Err(Refused::new(MESSAGE_TEXT, reply.wire())),
+            CheckOutcome::Refused(reply) => Err(Refused::new(COMMAND_NAME_FOR_MESSAGE_TEXT, reply.wire())),
         })
     }
 
@@ -241,10 +241,10 @@ impl DirectMail {
         settings: &Settings,
         extra_commands: Option<ExtraCommands>,
     ) -> Result<Result<MessageId, Refused>, ActorError> {
-        let mut session = self.start(parts);
+        let mut session = self.start_session(parts);
         session.answered = Some(Box::new(answered));
         session.direct_credential = credential.map(Box::new);
-        if let Err(refused) = self.transfer(&mut session, settings).await {
+        if let Err(refused) = self.send_envelope_and_text(&mut session, settings).await {
             return Ok(Err(refused));
         }
         self.accept(session, extra_commands).await
@@ -255,11 +255,11 @@ impl DirectMail {
     /// # Errors
     /// Fails if the sender is refused, or if a recipient is refused temporarily.
     pub async fn begin(self, parts: Parts, settings: &Settings) -> Result<Transaction, Refused> {
-        let session = self.start(parts);
+        let session = self.start_session(parts);
         // Do not ask for SMTPUTF8 just for a non-ASCII header, because servers without that extension could then not get the
         // message.
         let extensions = self.mail_parameters(false);
-        self.begin_in(session, extensions, settings).await
+        self.begin_transaction_in(session, extensions, settings).await
     }
 
     /// Begins a transaction for a mail client, whose message is treated as by [`Self::send_answer`].
@@ -274,18 +274,18 @@ impl DirectMail {
     ) -> Result<Transaction, Refused> {
         // Lift the error limits, so that many refused recipients do not end the session. The rate limit for recipients still
         // counts each.
-        let mut session = self.start_with(parts, |limits| {
+        let mut session = self.start_adjusted_session(parts, |limits| {
             let limits = Arc::make_mut(limits);
             limits.max_errors = u32::MAX;
             limits.max_refused_recipients = u32::MAX;
             limits.max_commands_without_mail = u32::MAX;
         });
         session.answered = Some(Box::new(answered));
-        let extensions = self.convert_header();
-        self.begin_in(session, extensions, settings).await
+        let extensions = self.convert_header_to_ascii();
+        self.begin_transaction_in(session, extensions, settings).await
     }
 
-    async fn begin_in(
+    async fn begin_transaction_in(
         self,
         mut session: SmtpSession,
         extensions: &'static str,
@@ -318,7 +318,7 @@ impl DirectMail {
         extra_commands: Option<ExtraCommands>,
     ) -> Result<Result<MessageId, Refused>, ActorError> {
         let reply = session.accept(String::new(), extra_commands).await?;
-        session.log_end(&reply, Some(self.text.len() as u64));
+        session.log_message_result(&reply, Some(self.text.len() as u64));
         if reply == table::UNCONFIRMED {
             return Err(ActorError::because(
                 "the store has not confirmed the message; it may still be sent",
@@ -326,14 +326,18 @@ impl DirectMail {
         }
 
         let accepted = session.message_id().filter(|_| reply.is_positive());
-        Ok(accepted.ok_or_else(|| Refused::new(MESSAGE_TEXT, reply.wire())))
+        Ok(accepted.ok_or_else(|| Refused::new(COMMAND_NAME_FOR_MESSAGE_TEXT, reply.wire())))
     }
 
-    fn start(&self, parts: Parts) -> SmtpSession {
-        self.start_with(parts, |_| ())
+    fn start_session(&self, parts: Parts) -> SmtpSession {
+        self.start_adjusted_session(parts, |_| ())
     }
 
-    fn start_with(&self, mut parts: Parts, adjust: impl FnOnce(&mut Arc<SmtpSettings>)) -> SmtpSession {
+    fn start_adjusted_session(
+        &self,
+        mut parts: Parts,
+        adjust: impl FnOnce(&mut Arc<SmtpSettings>),
+    ) -> SmtpSession {
         let peer = SocketAddr::new(self.peer.unwrap_or(Ipv4Addr::LOCALHOST.into()), 0);
         let connection = Arc::new(ConnectionState::new(parts.node.ids.id(), peer));
 
@@ -355,8 +359,12 @@ impl DirectMail {
     }
 
     /// Feeds the envelope and the text to the session. The message is not checked or committed yet.
-    async fn transfer(&mut self, session: &mut SmtpSession, settings: &Settings) -> Result<(), Refused> {
-        let extensions = self.convert_header();
+    async fn send_envelope_and_text(
+        &mut self,
+        session: &mut SmtpSession,
+        settings: &Settings,
+    ) -> Result<(), Refused> {
+        let extensions = self.convert_header_to_ascii();
         let (opening, recipients) = self.envelope_commands(extensions);
         for command in opening.iter().chain(&recipients) {
             session.run_command(settings, command).await?;
@@ -365,7 +373,7 @@ impl DirectMail {
     }
 
     /// Converts the header to ASCII if possible, and returns the parameters of MAIL that the converted message needs.
-    fn convert_header(&mut self) -> &'static str {
+    fn convert_header_to_ascii(&mut self) -> &'static str {
         if let Some(converted) = message::ascii::with_ascii_header(&self.text) {
             self.text = converted.into();
         }
@@ -399,9 +407,13 @@ impl DirectMail {
         session
             .run_command(settings, &format!("BDAT {} LAST", self.text.len()))
             .await?;
-        for piece in self.text.chunks(PIECE_BYTES) {
+        for piece in self.text.chunks(FEED_CHUNK_BYTES) {
             session
-                .feed(settings, &self.text.slice_ref(piece), MESSAGE_TEXT)
+                .feed(
+                    settings,
+                    &self.text.slice_ref(piece),
+                    COMMAND_NAME_FOR_MESSAGE_TEXT,
+                )
                 .await?;
         }
         Ok(())
@@ -429,7 +441,7 @@ impl SmtpSession {
     }
 
     async fn feed(&mut self, settings: &Settings, input: &Bytes, command: &str) -> Result<(), Refused> {
-        let input_kind = self.note_input(input);
+        let input_kind = self.classify_input_for_log(input);
         self.state.server.receive(input, self.parts.node.clock.tick());
         while let Some(event) = self.state.server.poll() {
             // Box the future as a trait object. Otherwise the callers' future types would be nested too deeply for the compiler.
@@ -439,7 +451,7 @@ impl SmtpSession {
         }
 
         let output = self.state.server.output();
-        self.log_reply(input_kind, &output);
+        self.log_reply_if_refusal(input_kind, &output);
         match &*output {
             [] | [b'2', ..] => Ok(()),
             reply => Err(Refused::new(command, &String::from_utf8_lossy(reply))),

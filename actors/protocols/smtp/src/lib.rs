@@ -207,7 +207,7 @@ impl Session for SmtpSession {
         class: "smtp_session",
         traced: TracedProtocol::Smtp,
         session_lost: b"421 4.3.0 Local error, closing connection\r\n",
-        refusals: offences::REFUSALS,
+        refusals: offences::CONNECTION_REFUSAL_REPLIES,
         opened: &telemetry::SMTP_CONNECTIONS_OPENED,
         open: &telemetry::SMTP_CONNECTIONS_OPEN,
         keepalive: false,
@@ -245,15 +245,15 @@ impl Session for SmtpSession {
             let output = table::LOGIN_ENDED.wire().into();
             return Ok(Turn {
                 output,
-                ..Turn::hang_up(now + login::MESSAGE_GRACE)
+                ..Turn::hang_up(now + login::INVALID_LOGIN_GRACE)
             });
         }
 
         let mut consumed = 0;
-        self.look_up_relay().await;
+        self.load_relay_account().await;
         self.assume_relay_login();
         let input_kind = match &input {
-            Input::Bytes(bytes) => self.note_input(bytes),
+            Input::Bytes(bytes) => self.classify_input_for_log(bytes),
             _ => log::InputKind::Other,
         };
 
@@ -275,7 +275,7 @@ impl Session for SmtpSession {
                     // The future of `accept` is large. Boxing it saves that memory for all the inputs that do not end a message.
                     let reply = Box::pin(self.accept(ctx.path(), None)).await?;
                     telemetry::SMTP_MESSAGES_TIME.took(ended.elapsed());
-                    self.log_end(&reply, Some(octets));
+                    self.log_message_result(&reply, Some(octets));
                     self.state.server.answer_message(reply);
                 }
                 event => self.handle_event(|| ctx.settings(), event).await,
@@ -294,7 +294,7 @@ impl Session for SmtpSession {
         }
 
         let output = self.state.server.output();
-        self.log_reply(input_kind, &output);
+        self.log_reply_if_refusal(input_kind, &output);
         let server = &self.state.server;
         Ok(Turn {
             consumed,
@@ -351,7 +351,7 @@ impl SmtpSession {
                 self.state.checks = None;
                 self.state.is_sender_probe = false;
 
-                if let Err(reply) = self.look_up_sender(&mail.reverse_path).await {
+                if let Err(reply) = self.load_sender_entries(&mail.reverse_path).await {
                     return self.state.server.reply(reply);
                 }
                 self.state.tenant = self.tenant_of_login();
@@ -367,7 +367,7 @@ impl SmtpSession {
             SmtpEvent::Recipient(named) => self.add_recipient(settings, named).await,
             SmtpEvent::BodyBegin => {
                 let id = self.begin_body(settings).await;
-                self.note_message(id.as_ref().ok().copied());
+                self.remember_message_for_log(id.as_ref().ok().copied());
                 self.state.server.answer_data(id);
             }
             SmtpEvent::Body(octets) => self.write(&octets).await,
@@ -378,10 +378,10 @@ impl SmtpSession {
             SmtpEvent::BodyEnd { .. } => {}
             SmtpEvent::BodyLost => {
                 let reply = self.reply_after_crash().await;
-                self.log_end(&reply, None);
+                self.log_message_result(&reply, None);
                 self.state.server.answer_message(reply);
             }
-            SmtpEvent::Xclient(client) => self.switch_client(&client).await,
+            SmtpEvent::Xclient(client) => self.switch_to_proxied_client(&client).await,
             SmtpEvent::Login(request) => self.state.server.answer_login(self.sasl.step(request).await),
         }
     }
@@ -402,7 +402,7 @@ impl SmtpSession {
             return Err(table::NOT_YOUR_ADDRESS);
         }
 
-        self.check_sending().await?;
+        self.check_tenant_may_send().await?;
         self.count_message(mail)?;
         match self.parts.node.space(mail.declared_size.unwrap_or(0)) {
             Space::Enough => Ok(()),

@@ -22,7 +22,7 @@ impl SmtpSession {
     }
 
     /// Refuses the message if every recipient is a mailing list that refuses it. SMTP has only one reply for all recipients.
-    pub(super) async fn check_post(&self, spooled: &Spooled, header: &[u8]) -> Result<(), SmtpReply> {
+    pub(super) async fn check_list_post(&self, spooled: &Spooled, header: &[u8]) -> Result<(), SmtpReply> {
         let directory = self.directory();
         let mut outcome = Ok(());
         for to in &spooled.recipients {

@@ -7,7 +7,7 @@ use super::{SmtpSession, replies::directory_loading_reply};
 
 impl SmtpSession {
     /// Loads the directory entries for an address, so that a later lookup cannot wrongly report it as unknown.
-    pub(super) async fn look_up(&self, address: &EmailAddress) -> Result<(), SmtpReply> {
+    pub(super) async fn load_directory_entries(&self, address: &EmailAddress) -> Result<(), SmtpReply> {
         let directory = &self.parts.logins.directory;
         directory
             .look_up_address(address)
@@ -16,7 +16,7 @@ impl SmtpSession {
     }
 
     /// Loads the user's account and the sender address, which together decide whether the user may send from that address.
-    pub(super) async fn look_up_sender(&self, sender: &ReversePath) -> Result<(), SmtpReply> {
+    pub(super) async fn load_sender_entries(&self, sender: &ReversePath) -> Result<(), SmtpReply> {
         let Some(login) = self.login() else {
             return Ok(());
         };
@@ -27,14 +27,14 @@ impl SmtpSession {
             .map_err(|_| directory_loading_reply())?;
 
         match sender {
-            ReversePath::Address(address) => self.look_up(address).await,
+            ReversePath::Address(address) => self.load_directory_entries(address).await,
             ReversePath::Null => Ok(()),
         }
     }
 
     /// If the client's IP address belongs to a configured relay, loads the account as which that relay sends. A failure is
     /// ignored here: MAIL then gets a temporary error.
-    pub(super) async fn look_up_relay(&self) {
+    pub(super) async fn load_relay_account(&self) {
         if let Some((_, address)) = self.parts.relay(self.state.peer.ip()) {
             drop(
                 self.parts

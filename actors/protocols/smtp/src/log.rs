@@ -23,12 +23,12 @@ pub(super) struct RefusalLogState {
     /// The last refusal since MAIL. It explains the follow-on errors that a pipelining client gets for its later commands.
     refused: Option<Box<RefusedMail>>,
     /// The message in progress, from DATA or the first BDAT until it is accepted or refused.
-    incoming: Option<Incoming>,
+    incoming: Option<IncomingMessageLog>,
 }
 
 /// A message whose text is arriving, with a copy of its transaction, because the state machine may have dropped the original by
 /// the time a refusal is logged.
-struct Incoming {
+struct IncomingMessageLog {
     id: Option<MessageId>,
     transaction: Option<MailTransaction<Routes>>,
 }
@@ -47,7 +47,7 @@ pub(super) enum InputKind {
 
 impl SmtpSession {
     /// Classifies the client's input before the state machine gets it, so that a refusal can be logged with the right details.
-    pub(super) fn note_input(&mut self, input: &Bytes) -> InputKind {
+    pub(super) fn classify_input_for_log(&mut self, input: &Bytes) -> InputKind {
         let server = &self.state.server;
         if !server.expects_command() {
             // Outside a message, input that is no command is early data before the greeting, a SASL response, or the rest of an
@@ -69,7 +69,7 @@ impl SmtpSession {
                 let has_recipients =
                     transaction.is_some_and(|transaction| !transaction.recipients.is_empty());
                 if server.is_between_commands() && (has_recipients || self.attempt.refused.is_none()) {
-                    self.attempt.incoming = Some(Incoming {
+                    self.attempt.incoming = Some(IncomingMessageLog {
                         id: None,
                         transaction: transaction.cloned(),
                     });
@@ -87,14 +87,14 @@ impl SmtpSession {
     }
 
     /// Notes the id of a message whose text begins.
-    pub(super) fn note_message(&mut self, id: Option<MessageId>) {
+    pub(super) fn remember_message_for_log(&mut self, id: Option<MessageId>) {
         if let Some(incoming) = &mut self.attempt.incoming {
             incoming.id = id;
         }
     }
 
     /// Logs the first reply in `replies` if it is a refusal (4xx or 5xx).
-    pub(super) fn log_reply(&mut self, input_kind: InputKind, replies: &[u8]) {
+    pub(super) fn log_reply_if_refusal(&mut self, input_kind: InputKind, replies: &[u8]) {
         let [b'4' | b'5', ..] = replies else { return };
         let reason = escaped(first_line(replies));
 
@@ -105,13 +105,13 @@ impl SmtpSession {
             InputKind::Login | InputKind::Other if self.state.server.counters().has_talked_early => {
                 self.describe_refusal(Stage::Client, reason).log(&self.parts);
             }
-            InputKind::Login => self.watch_missing_login(None),
+            InputKind::Login => self.report_missing_login_to_migration_monitor(None),
             InputKind::Text | InputKind::Other => {}
         }
     }
 
     /// Logs the final reply to a message, as an acceptance or a refusal.
-    pub(super) fn log_end(&mut self, reply: &SmtpReply, octets: Option<u64>) {
+    pub(super) fn log_message_result(&mut self, reply: &SmtpReply, octets: Option<u64>) {
         if reply.is_positive() {
             self.log_accepted(octets);
         }
@@ -174,13 +174,13 @@ impl SmtpSession {
         }
 
         refused.log(&self.parts);
-        self.watch_refused_command(stage, &refused);
+        self.report_refusal_to_migration_monitor(stage, &refused);
         self.attempt.refused = Some(Box::new(refused));
     }
 
     /// Reports a refused MAIL or RCPT to the monitoring that runs after a migration from another mail server. That monitoring
     /// looks for mail that the old server would have accepted.
-    fn watch_refused_command(&self, stage: Stage, refused: &RefusedMail) {
+    fn report_refusal_to_migration_monitor(&self, stage: Stage, refused: &RefusedMail) {
         let Some(refusals) = &self.parts.refusals else {
             return;
         };
@@ -193,20 +193,20 @@ impl SmtpSession {
             return;
         }
         if stage == Stage::Sender && sender.is_some_and(is_local) {
-            self.watch_missing_login(sender);
+            self.report_missing_login_to_migration_monitor(sender);
         }
         for recipient in &refused.to {
             let now = self.parts.node.clock.timestamp();
             refusals.watch_recipient(recipient, self.state.peer.ip(), &directory, now);
             if !is_local(recipient) {
-                self.watch_missing_login(sender);
+                self.report_missing_login_to_migration_monitor(sender);
             }
         }
     }
 
     /// Reports that a client without a login was refused on port 25, and may have needed to log in. The report goes to the
     /// monitoring that, after a migration, looks for mail that the old server would have accepted.
-    fn watch_missing_login(&self, sender: Option<&str>) {
+    fn report_missing_login_to_migration_monitor(&self, sender: Option<&str>) {
         if let Some(refusals) = &self.parts.refusals
             && self.state.server.settings().mode == Mode::Relay
             && self.login().is_none()
@@ -218,16 +218,21 @@ impl SmtpSession {
     fn log_refused_message(&mut self, reason: String) {
         // A crash of the session loses the saved copy of the transaction (`incoming`), so fall back to the state machine's
         // transaction.
-        let incoming = self.attempt.incoming.take().unwrap_or_else(|| Incoming {
-            id: self.message_id(),
-            transaction: self.state.server.transaction().cloned(),
-        });
+        let incoming = self
+            .attempt
+            .incoming
+            .take()
+            .unwrap_or_else(|| IncomingMessageLog {
+                id: self.message_id(),
+                transaction: self.state.server.transaction().cloned(),
+            });
 
         let mut refused = self.describe_refusal(Stage::Message, reason);
         refused.message = incoming.id;
         if let Some(transaction) = incoming.transaction {
             let recipients = transaction.recipients.iter();
-            let addresses = recipients.filter_map(|recipient| self.address(&recipient.named));
+            let addresses =
+                recipients.filter_map(|recipient| self.effective_recipient_address(&recipient.named));
             refused.to = addresses.map(|address| address.shown().to_string()).collect();
             refused.from = Some(format_sender(&transaction.mail.reverse_path));
         }

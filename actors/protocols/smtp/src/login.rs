@@ -10,7 +10,7 @@ use smtp::{SmtpReply, Xclient, reply::table};
 use super::{Parts, SmtpSession, replies::directory_loading_reply};
 
 /// How long a client whose credential has become invalid may take to finish its message, and to receive the refusal.
-pub(super) const MESSAGE_GRACE: Duration = Duration::from_secs(4);
+pub(super) const INVALID_LOGIN_GRACE: Duration = Duration::from_secs(4);
 
 impl Parts {
     /// The rules for the sender and recipient addresses of local Unix users.
@@ -29,7 +29,7 @@ impl Parts {
 impl SmtpSession {
     /// Handles XCLIENT: continues the session for the client behind a trusted proxy, with the login that it has used at the
     /// proxy.
-    pub(super) async fn switch_client(&mut self, client: &Xclient) {
+    pub(super) async fn switch_to_proxied_client(&mut self, client: &Xclient) {
         let mut login = None;
         if let Some(name) = &client.login {
             match self.login_at_proxy(name).await {
@@ -93,13 +93,13 @@ impl SmtpSession {
         })
     }
 
-    /// Whether the client is still sending a message, although its credential became invalid at least [`MESSAGE_GRACE`] ago. The
+    /// Whether the client is still sending a message, although its credential became invalid at least [`INVALID_LOGIN_GRACE`] ago. The
     /// directory wakes such a session every few seconds, so that this is checked even without input.
     pub(super) fn is_invalid_login_grace_over(&mut self, now: Tick) -> bool {
         if self.state.server.is_between_commands() || !self.has_lost_login() {
             return false;
         }
-        now.since(*self.lost_login_at.get_or_insert(now)) >= MESSAGE_GRACE
+        now.since(*self.lost_login_at.get_or_insert(now)) >= INVALID_LOGIN_GRACE
     }
 
     /// Refuses the mail of an account that is banned from sending. Submission, relays, JMAP, REST, ActiveSync and sendmail all

@@ -156,7 +156,7 @@ impl SmtpSession {
         };
         // A restricted credential can never send from a masked address. It gets a neutral reply, because the usual refusals would
         // reveal that address.
-        if concerns_mask && !self.access().is_unrestricted() {
+        if concerns_mask && !self.credential_access().is_unrestricted() {
             let reason = "A restricted password or token cannot answer mail to a masked address";
             return Err(SmtpReply::new("550 5.7.1", reason));
         }
@@ -197,7 +197,7 @@ impl SmtpSession {
             masking: masking.hiding(&authorship.authors),
             tenant: self.tenant(),
             chosen,
-            recipients: self.named_recipients(),
+            recipients: self.recipients_before_alias_expansion(),
             // Header fields that this server has added may already have pushed the message over the size limit. It then must not
             // grow further.
             max_bytes: limit.max(text.len()),
@@ -227,12 +227,12 @@ impl SmtpSession {
     }
 
     /// Builds the commands that record a message from a masked address, so that a follow-up is sent from the same masked address.
-    pub(super) async fn remember_masked(
+    pub(super) async fn build_masked_conversation_records(
         &self,
         masked: &MaskedMail,
         spooled: &Spooled,
     ) -> Result<Vec<Command>, SmtpReply> {
-        let recipients = self.named_recipients();
+        let recipients = self.recipients_before_alias_expansion();
         let records_of = |conversation: &Conversation| {
             conversation.sent_records(&masked.mask, spooled.message, &recipients, spooled.arrival.at)
         };
@@ -263,7 +263,7 @@ impl SmtpSession {
     }
 
     /// The recipients before the expansion of aliases.
-    fn named_recipients(&self) -> Vec<EmailAddress> {
+    fn recipients_before_alias_expansion(&self) -> Vec<EmailAddress> {
         let recipients = self
             .state
             .server
@@ -271,7 +271,7 @@ impl SmtpSession {
             .into_iter()
             .flat_map(|transaction| transaction.recipients.iter());
         recipients
-            .filter_map(|recipient| self.address(&recipient.named))
+            .filter_map(|recipient| self.effective_recipient_address(&recipient.named))
             .collect()
     }
 }

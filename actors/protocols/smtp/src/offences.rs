@@ -13,7 +13,7 @@ use super::SmtpSession;
 
 /// The replies to refused connections. A banned address gets 421 instead of 554, so that an honest server in a banned network
 /// tries again later.
-pub(super) const REFUSALS: RefusalReplies = RefusalReplies {
+pub(super) const CONNECTION_REFUSAL_REPLIES: RefusalReplies = RefusalReplies {
     too_busy: b"421 4.7.0 Too many connections\r\n",
     banned: b"421 4.7.0 Your address is refused at present\r\n",
     unavailable: b"421 4.3.2 Service not available, try again later\r\n",

@@ -81,7 +81,7 @@ impl SmtpSession {
 
     /// Refuses a complete message from another server if it exceeds its tenant's quota. The check at RCPT is not enough, because
     /// the client need not declare the size.
-    pub(super) async fn check_size(&self, octets: u64) -> Result<(), SmtpReply> {
+    pub(super) async fn check_size_against_quota(&self, octets: u64) -> Result<(), SmtpReply> {
         if self.login().is_none() && self.state.quota_left.is_some_and(|left| octets > left) {
             self.check_space(self.tenant(), Vec::new(), octets).await?;
         }
@@ -122,7 +122,7 @@ impl SmtpSession {
     }
 
     /// Refuses a sender whose tenant may not send, or has reached its daily limit of messages.
-    pub(super) async fn check_sending(&self) -> Result<(), SmtpReply> {
+    pub(super) async fn check_tenant_may_send(&self) -> Result<(), SmtpReply> {
         let parts = &self.parts;
         let Some(tenant) = self.state.tenant else {
             return Ok(());
@@ -197,7 +197,7 @@ fn read_quota_state(
     for account in checked {
         let state = accounts::account_state(view, tenant, *account)?;
         if state.is_none_or(|state| state.limits.allow(state.usage.plus(more)))
-            || keeps_no_copy(view, tenant, *account)?
+            || forwards_without_copy(view, tenant, *account)?
         {
             return Ok(enough);
         }
@@ -206,7 +206,7 @@ fn read_quota_state(
 }
 
 /// Whether an account forwards its mail without storing a copy, so that its quota does not matter. Blocks on store reads.
-fn keeps_no_copy(view: &View, tenant: TenantId, account: AccountId) -> Result<bool, ReadError> {
+fn forwards_without_copy(view: &View, tenant: TenantId, account: AccountId) -> Result<bool, ReadError> {
     let rules = read::script::mail_rules(view, tenant, account)?.rules;
     Ok(rules
         .iter()

@@ -43,7 +43,9 @@ impl SmtpSession {
     /// relaying and untrusted senders, and the limits.
     async fn route_recipient(&mut self, named: &RecipientPath) -> Result<Routes, SmtpReply> {
         self.count_recipient()?;
-        let mut address = self.address(named).ok_or(table::BAD_RECIPIENT)?;
+        let mut address = self
+            .effective_recipient_address(named)
+            .ok_or(table::BAD_RECIPIENT)?;
 
         // This transaction is a sender verification probe (a RCPT that only tests one of our SRS addresses), so its DATA will be
         // refused. Defer further recipients, so that this refusal does not affect them.
@@ -52,7 +54,7 @@ impl SmtpSession {
         }
 
         // A bounce of forwarded mail goes on to the original sender, who may be on any server.
-        let forwarded = self.forwarded_sender(&address).await?;
+        let forwarded = self.decode_srs_address(&address).await?;
         if forwarded.is_some() && !self.is_bounce() {
             return self.route_sender_probe(address);
         }
@@ -64,7 +66,7 @@ impl SmtpSession {
             address = sender;
         }
 
-        let root = self.root_instead_of(&address);
+        let root = self.root_address_replacing(&address);
         let is_redirected_to_root = root.is_some();
         let address = root.unwrap_or(address);
 
@@ -73,7 +75,7 @@ impl SmtpSession {
             .domain()
             .name()
             .and_then(|name| self.directory().tenant_of_domain(name));
-        let routes: Routes = match self.resolve(&address, may_relay).await? {
+        let routes: Routes = match self.resolve_recipient(&address, may_relay).await? {
             // Untrusted clients reach root only if it is a real account or alias. Otherwise their spam would wait in the queue
             // for ever.
             Resolution::Local(..)
@@ -183,14 +185,18 @@ impl SmtpSession {
 
     /// Looks up a recipient in the directory. Before a permanent refusal, the node catches up with its cluster and looks again,
     /// because another node may just have created the address.
-    async fn resolve(&self, address: &EmailAddress, may_relay: bool) -> Result<Resolution, SmtpReply> {
+    async fn resolve_recipient(
+        &self,
+        address: &EmailAddress,
+        may_relay: bool,
+    ) -> Result<Resolution, SmtpReply> {
         // If the sender address is at another mail provider, the message goes through that provider even to local recipients,
         // because only the provider can vouch for the sender.
         if self.state.provider.is_some() {
             return Ok(Resolution::Foreign);
         }
 
-        self.look_up(address).await?;
+        self.load_directory_entries(address).await?;
         let directory = &self.parts.logins.directory;
         if let Some(tenant) = self.directory().tenant_of_mask(address) {
             let found = Box::pin(directory.resolve_mask(&self.parts.node, tenant, address));
@@ -212,7 +218,7 @@ impl SmtpSession {
 
     /// If `address` is an SRS return path that this server made for forwarded mail, returns the forwarding tenant and the
     /// original sender, to whom bounces are passed on.
-    async fn forwarded_sender(
+    async fn decode_srs_address(
         &self,
         address: &EmailAddress,
     ) -> Result<Option<(TenantId, EmailAddress)>, SmtpReply> {
@@ -230,7 +236,7 @@ impl SmtpSession {
     /// Returns the address of root if mail for this recipient [goes to root
     /// instead](directory::DirectorySnapshot::root_instead_of). For untrusted clients, root in the default domain is an ordinary
     /// address, except that bounces of root's mail never go to a catch-all.
-    fn root_instead_of(&self, recipient: &EmailAddress) -> Option<EmailAddress> {
+    fn root_address_replacing(&self, recipient: &EmailAddress) -> Option<EmailAddress> {
         let directory = self.directory();
         let root = directory.root_instead_of(recipient)?;
 
@@ -340,7 +346,7 @@ impl SmtpSession {
 
     /// The effective address of a RCPT command. `<Postmaster>` gets this server's name, and recipients of a local Unix user are
     /// resolved by the rules for such users.
-    pub(super) fn address(&self, named: &RecipientPath) -> Option<EmailAddress> {
+    pub(super) fn effective_recipient_address(&self, named: &RecipientPath) -> Option<EmailAddress> {
         match &named.path {
             ForwardPath::Address(address) => match &self.parts.local_user {
                 Some(user) => self

@@ -9,7 +9,7 @@ use super::SmtpSession;
 impl SmtpSession {
     /// The access rights of the client's credential. Relays, local Unix users and unauthenticated clients have no credential, and
     /// so are unrestricted.
-    pub(super) fn access(&self) -> Access {
+    pub(super) fn credential_access(&self) -> Access {
         if let Some(credential) = &self.direct_credential {
             return self.directory().access_of(credential);
         }
@@ -21,7 +21,7 @@ impl SmtpSession {
 
     /// Whether the client's credential allows this sender. The account must be allowed to use the address too.
     pub(super) fn credential_allows(&self, sender: &ReversePath) -> bool {
-        let access = self.access();
+        let access = self.credential_access();
         match sender {
             ReversePath::Address(address) => access.may_send(address),
             ReversePath::Null => access.is_unrestricted(),
@@ -30,7 +30,7 @@ impl SmtpSession {
 
     /// Refuses MAIL, with the reason, if the client's credential may not send from this address or on this port.
     pub(super) fn check_restriction(&self, sender: &ReversePath) -> Result<(), SmtpReply> {
-        let access = self.access();
+        let access = self.credential_access();
         if access.is_unrestricted() {
             return Ok(());
         }

@@ -55,7 +55,7 @@ impl SmtpSession {
         let recipients = transaction
             .recipients
             .iter()
-            .filter_map(|recipient| self.address(&recipient.named));
+            .filter_map(|recipient| self.effective_recipient_address(&recipient.named));
         let tls = self.connection.tls();
 
         Some(ScanEnvelope {

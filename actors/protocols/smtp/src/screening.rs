@@ -98,7 +98,7 @@ impl SmtpSession {
                 examiner: *examiner,
                 helo: self.helo(),
                 recipients: recipients
-                    .filter_map(|recipient| self.address(&recipient.named))
+                    .filter_map(|recipient| self.effective_recipient_address(&recipient.named))
                     .collect(),
                 tenant: self.tenant(),
                 directory: &directory,

@@ -22,7 +22,7 @@ pub fn header_limits(config: &config::Config) -> HeaderLimits {
 }
 
 /// The note in the delivery history of a message that was converted from BINARYMIME.
-const CONVERTED: &str = "converted=base64";
+const BINARYMIME_CONVERSION_NOTE: &str = "converted=base64";
 
 /// The streaming filter for one message's text: it limits the header, converts binary parts, and completes a submitted header.
 pub(super) struct TextFilter {
@@ -88,7 +88,7 @@ impl TextFilter {
             let mut lines = Vec::new();
             let encoded = converter.finish(&mut lines).map_err(conversion_failure_reply)?;
             if encoded > 0 {
-                verdict = Some(CONVERTED);
+                verdict = Some(BINARYMIME_CONVERSION_NOTE);
             }
 
             let (completed, completed_claims) = self.complete_submission(lines.into())?;

@@ -19,7 +19,8 @@ impl SmtpClient {
             // The server has refused the message early or is closing the connection. The session cannot go on, because the server
             // would ignore any remaining text, or execute that text as commands.
             (Phase::Text, 400..) | (Phase::EndOfText, 421) => {
-                self.transaction.decide_all(&refused_result(self.phase, &reply));
+                self.transaction
+                    .set_remaining_results(&refused_result(self.phase, &reply));
                 self.fail(ClientError::Refused(reply));
             }
             (_, 421) => self.fail(ClientError::Refused(reply)),
@@ -56,7 +57,8 @@ impl SmtpClient {
 
             (Phase::Reset | Phase::Mail, 200..300) => self.continue_envelope(),
             (Phase::Mail | Phase::Data, 400..) => {
-                self.transaction.decide_all(&refused_result(self.phase, &reply));
+                self.transaction
+                    .set_remaining_results(&refused_result(self.phase, &reply));
                 self.continue_envelope();
             }
             (Phase::Recipient, 200..300) => {
@@ -65,10 +67,10 @@ impl SmtpClient {
             }
             (Phase::Recipient, 400..) => {
                 self.transaction
-                    .decide(self.recipient, refused_result(self.phase, &reply));
+                    .set_result(self.recipient, refused_result(self.phase, &reply));
                 self.continue_envelope();
             }
-            (Phase::Data, 300..400) if !self.transaction.is_decided() => {
+            (Phase::Data, 300..400) if !self.transaction.has_all_results() => {
                 self.phase = Phase::Text;
                 self.events.push_back(ClientEvent::SendText);
             }
@@ -94,12 +96,12 @@ impl SmtpClient {
             refused_result(self.phase, &reply)
         };
         if self.settings.is_lmtp {
-            self.transaction.decide_next(result);
+            self.transaction.set_next_result(result);
         } else {
-            self.transaction.decide_all(&result);
+            self.transaction.set_remaining_results(&result);
         }
 
-        if self.transaction.is_decided() {
+        if self.transaction.has_all_results() {
             self.finish_transaction();
         }
     }

@@ -112,14 +112,18 @@ impl ClientTransaction {
 
     /// Returns the command whose reply comes next, and first sends more commands if all earlier ones are answered. Returns `None`
     /// if no command or no recipient is left.
-    pub(super) fn next(&mut self, is_pipelined: bool, output: &mut Vec<u8>) -> Option<EnvelopeCommand> {
-        self.send(is_pipelined, output);
+    pub(super) fn next_awaited_command(
+        &mut self,
+        is_pipelined: bool,
+        output: &mut Vec<u8>,
+    ) -> Option<EnvelopeCommand> {
+        self.write_next_commands(is_pipelined, output);
         self.awaited.pop_front()
     }
 
     /// Adds the next command to the output, or the next batch if `is_pipelined`. Does nothing while replies are outstanding.
-    pub(super) fn send(&mut self, is_pipelined: bool, output: &mut Vec<u8>) {
-        if self.awaited.is_empty() && !self.is_decided() {
+    pub(super) fn write_next_commands(&mut self, is_pipelined: bool, output: &mut Vec<u8>) {
+        if self.awaited.is_empty() && !self.has_all_results() {
             let count = if is_pipelined { MAX_PIPELINED_COMMANDS } else { 1 };
             for (command, line) in self.unsent.drain(..count.min(self.unsent.len())) {
                 output.extend_from_slice(line.as_bytes());
@@ -129,26 +133,26 @@ impl ClientTransaction {
     }
 
     /// Whether every recipient has its final result.
-    pub(super) fn is_decided(&self) -> bool {
+    pub(super) fn has_all_results(&self) -> bool {
         self.results.iter().all(Option::is_some)
     }
 
     /// Sets the result of one recipient, unless it already has a result.
-    pub(super) fn decide(&mut self, recipient: usize, result: RecipientResult) {
+    pub(super) fn set_result(&mut self, recipient: usize, result: RecipientResult) {
         if let Some(undecided @ None) = self.results.get_mut(recipient) {
             *undecided = Some(result);
         }
     }
 
     /// Sets the result of the first undecided recipient, since LMTP replies in the order of the recipients. RFC 2033 §4.2
-    pub(super) fn decide_next(&mut self, result: RecipientResult) {
+    pub(super) fn set_next_result(&mut self, result: RecipientResult) {
         if let Some(undecided) = self.results.iter_mut().find(|result| result.is_none()) {
             *undecided = Some(result);
         }
     }
 
     /// Sets the result of all recipients that have none yet.
-    pub(super) fn decide_all(&mut self, result: &RecipientResult) {
+    pub(super) fn set_remaining_results(&mut self, result: &RecipientResult) {
         for undecided in self.results.iter_mut().filter(|result| result.is_none()) {
             *undecided = Some(result.clone());
         }

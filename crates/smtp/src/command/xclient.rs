@@ -18,7 +18,7 @@ pub struct Xclient {
 
 impl Xclient {
     /// The line that offers XCLIENT in the reply to EHLO. Attributes other than ADDR, PORT and LOGIN are accepted but ignored.
-    pub(crate) const EXTENSION: &str = "XCLIENT NAME ADDR PORT PROTO HELO LOGIN DESTADDR DESTPORT";
+    pub(crate) const EHLO_LINE: &str = "XCLIENT NAME ADDR PORT PROTO HELO LOGIN DESTADDR DESTPORT";
 
     pub(crate) fn parse(argument: &[u8]) -> Option<Self> {
         let mut client = Self::default();

@@ -17,7 +17,7 @@ impl<R> SmtpServer<R> {
         let is_auth = is_response || has_verb(input, b"AUTH");
 
         let (mut line, consumed) = self.lines.read(input, self.line_limit(input));
-        if line == Some(CommandLine::BareLineFeed) && self.allows_line_feed(input) {
+        if line == Some(CommandLine::BareLineFeed) && self.allows_bare_line_feed(input) {
             self.lines = LineReader::default();
             self.uses_line_feeds = true;
             line = input.get(..consumed - 1).map(CommandLine::Complete);
@@ -54,7 +54,7 @@ impl<R> SmtpServer<R> {
     /// Whether a bare LF may end this command. A script that ends its first EHLO with a bare LF uses no other line end. If a
     /// client has used CRLF, however, an LF can only come from an address that the client passes on, and accepting it would allow
     /// command injection.
-    fn allows_line_feed(&self, input: &[u8]) -> bool {
+    fn allows_bare_line_feed(&self, input: &[u8]) -> bool {
         let is_first = self.hello.is_none() && self.transactions == 0;
         let is_hello = [b"EHLO", b"HELO", b"LHLO"]
             .into_iter()
@@ -210,7 +210,7 @@ impl<R> SmtpServer<R> {
             offered(settings.starttls && !self.has_tls(), "STARTTLS"),
             offered(!mechanisms.is_empty(), &format!("AUTH {mechanisms}")),
             offered(true, "CHUNKING"),
-            offered(self.allows_xclient(), Xclient::EXTENSION),
+            offered(self.allows_xclient(), Xclient::EHLO_LINE),
             offered(settings.binary_mime, "BINARYMIME"),
             offered(settings.utf8, "SMTPUTF8"),
             offered(settings.dsn, "DSN"),

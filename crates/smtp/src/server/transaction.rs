@@ -75,7 +75,7 @@ impl MessageBody {
 
     /// The bytes that must be appended so that the text ends in CRLF. Chunks may stop in the middle of a line, but a stored
     /// message must consist of whole lines, because it may be relayed with DATA.
-    fn last_line_end(&mut self) -> Bytes {
+    fn missing_final_line_end(&mut self) -> Bytes {
         let mut end = Vec::new();
         self.line_ends.finish(&mut end);
         if self.line_ends.is_in_line() {
@@ -202,7 +202,7 @@ impl<R> SmtpServer<R> {
     pub(super) fn handle_recipient(&mut self, named: RecipientPath) {
         // RCPT does not count towards the limit on commands, because recipients have their own limits.
         self.counters.commands = self.counters.commands.saturating_sub(1);
-        if self.has_recipients(self.settings.max_recipients) {
+        if self.has_at_least_recipients(self.settings.max_recipients) {
             self.counters.deferred_recipients += 1;
             self.send(&table::TOO_MANY_RECIPIENTS);
         } else {
@@ -211,7 +211,7 @@ impl<R> SmtpServer<R> {
     }
 
     pub(super) fn handle_data(&mut self) {
-        if !self.has_recipients(1) {
+        if !self.has_at_least_recipients(1) {
             self.refuse(self.no_recipients_reply());
         } else if self.is_binary() {
             self.refuse(table::BDAT_NEEDED);
@@ -249,7 +249,7 @@ impl<R> SmtpServer<R> {
             let has_held_text = self
                 .body()
                 .is_some_and(|body| body.position == LinePosition::AfterCr);
-            if !self.has_recipients(1) {
+            if !self.has_at_least_recipients(1) {
                 self.refuse_chunks(self.no_recipients_reply());
             } else if total > self.size_limit() {
                 self.refuse_chunks(table::TOO_LARGE);
@@ -265,7 +265,7 @@ impl<R> SmtpServer<R> {
 
     pub(super) fn receive_text(&mut self, input: &Bytes) -> usize {
         let Some(body) = self.body() else { return 0 };
-        let text = body.position.read(input, true);
+        let text = body.position.scan_message_text(input, true);
         let lines = body.repair_line_ends(text.octets);
         self.add_text(lines, text.has_bare_line_end);
         if text.has_ended {
@@ -301,11 +301,11 @@ impl<R> SmtpServer<R> {
         if self.is_binary() {
             self.add_text(octets, false);
         } else if let Some(body) = self.body() {
-            let mut has_bare_line_end = body.position.read(&octets, false).has_bare_line_end;
+            let mut has_bare_line_end = body.position.scan_message_text(&octets, false).has_bare_line_end;
             let mut lines = body.repair_line_ends(octets);
             if is_complete && is_last {
                 has_bare_line_end |= body.position == LinePosition::AfterCr;
-                let end = body.last_line_end();
+                let end = body.missing_final_line_end();
                 if !end.is_empty() {
                     lines = [lines, end].concat().into();
                 }
@@ -416,7 +416,7 @@ impl<R> SmtpServer<R> {
             .is_some_and(|transaction| transaction.mail.body == BodyKind::BinaryMime)
     }
 
-    fn has_recipients(&self, count: usize) -> bool {
+    fn has_at_least_recipients(&self, count: usize) -> bool {
         self.transaction()
             .is_some_and(|transaction| transaction.recipients.len() >= count)
     }

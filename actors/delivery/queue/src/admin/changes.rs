@@ -31,7 +31,7 @@ use supervision::Tasks;
 
 use super::selection::{Filter, QueuedMessage, Selection, SelectionReader};
 use crate::{
-    attempt::{DueRecipient, Failure, crash_subject, truncate_for_record},
+    attempt::{DueRecipient, Failure, crash_count_key, truncate_for_record},
     bounce::ResultCommandBuilder,
     time::QueueTime,
 };
@@ -40,11 +40,11 @@ use crate::{
 const TRAIL_ACTOR_PATH: &str = "/shell";
 
 /// How many messages are read and changed concurrently.
-const BATCH_SIZE: usize = 256;
+const MESSAGES_PER_BATCH: usize = 256;
 
 /// The maximum number of remarks (about recipients that could not be changed) that a queue command prints. Further remarks are only
 /// counted.
-const MAX_NOTES: usize = 20;
+const MAX_PRINTED_REMARKS: usize = 20;
 
 /// The change that a queue command makes to each selected recipient.
 #[derive(Clone)]
@@ -112,7 +112,7 @@ impl Operation for QueueReroute {
 
 /// Whether a message is a notice that this server has written to a person, such as a recovery mail. Bounces and reports have a
 /// lower priority.
-fn is_notice(message: &SpoolMessage) -> bool {
+fn is_server_notice(message: &SpoolMessage) -> bool {
     message.priority == Priority::High && message.login.is_none() && message.reverse_path == ReversePath::Null
 }
 
@@ -130,7 +130,7 @@ impl Action {
             RecipientState::Held { .. } => false,
             // A recipient that is due now needs no retry or release, because the queue tries it anyway.
             RecipientState::Due(due) => {
-                due > time.system() || is_scheduled || queued.pause(recipient).is_some()
+                due > time.system() || is_scheduled || queued.delaying_domain_pause(recipient).is_some()
             }
         };
         let is_held = matches!(recipient.state, RecipientState::Held { .. });
@@ -153,7 +153,7 @@ impl Action {
             Self::Reroute(_) if directory::provider_senders::leads_to_provider(&recipient.route) => false,
             // This server's own notices, such as recovery mail, are never rerouted: whoever chooses the next server can read the
             // message, and a link in it may reset a password.
-            Self::Reroute(_) if is_notice(&queued.message) => false,
+            Self::Reroute(_) if is_server_notice(&queued.message) => false,
             Self::Reroute(to) => recipient.route.remote_domain().is_some_and(|domain| domain != to),
             Self::Bounce | Self::Delete => true,
         }
@@ -247,7 +247,7 @@ pub async fn hold_submitted(
     call: &Call,
     account: AccountId,
 ) -> Result<usize, Problem> {
-    let reader = Selection::of_login(account).reader(context).await?;
+    let reader = Selection::submitted_by(account).reader(context).await?;
     let work = QueueChange::new(context, call, Action::Hold);
     let mut counting = reader.clone();
     let mut messages = 0;
@@ -298,7 +298,7 @@ impl QueueChange {
         &self,
         reader: &mut SelectionReader,
     ) -> Result<Option<Vec<QueuedMessage>>, Problem> {
-        let Some(mut part) = reader.read_next_batch(BATCH_SIZE).await? else {
+        let Some(mut part) = reader.read_next_batch(MESSAGES_PER_BATCH).await? else {
             return Ok(None);
         };
         let action = &self.action;
@@ -311,7 +311,7 @@ impl QueueChange {
             _ => true,
         };
         part.retain_mut(|queued| {
-            queued.retain(|queued, recipient| {
+            queued.retain_recipients(|queued, recipient| {
                 may_change(recipient) && action.applies_to_recipient(context, queued, recipient)
             })
         });
@@ -335,13 +335,13 @@ impl QueueChange {
                     // now.
                     let ends_pause = match self.action {
                         Action::Retry => queued.pauses.iter().any(|(paused, _)| paused == domain),
-                        _ => queued.pause(recipient).is_some(),
+                        _ => queued.delaying_domain_pause(recipient).is_some(),
                     };
                     if ends_pause {
                         paused.insert((queued.tenant, domain.clone()));
                     }
                 }
-                steps.spawn_for_result("change", self.clone().apply(queued));
+                steps.spawn_for_result("change", self.clone().apply_to_message(queued));
             }
             while let Some(ended) = steps.join_next().await {
                 notes.extend(ended?);
@@ -366,19 +366,19 @@ impl QueueChange {
             }
         }
 
-        if notes.len() > MAX_NOTES {
-            let more = notes.len() - MAX_NOTES;
-            notes.truncate(MAX_NOTES);
+        if notes.len() > MAX_PRINTED_REMARKS {
+            let more = notes.len() - MAX_PRINTED_REMARKS;
+            notes.truncate(MAX_PRINTED_REMARKS);
             notes.push(format!("and {more} more"));
         }
         Ok(Notes { notes })
     }
 
     /// Applies the action to the recipients of one message. Returns remarks about the recipients that could not be changed.
-    async fn apply(self, queued: QueuedMessage) -> Result<Vec<String>, Problem> {
+    async fn apply_to_message(self, queued: QueuedMessage) -> Result<Vec<String>, Problem> {
         if let (Action::Release, Ok(running)) = (&self.action, self.context.running()) {
             // Reset the message's crash count, or its earlier crashes would make the queue hold it again.
-            running.forgive(crash_subject(queued.id));
+            running.forgive(crash_count_key(queued.id));
             let has_crashed = queued.recipients.iter().any(|(_, recipient)| {
                 matches!(&recipient.state, RecipientState::Held { why, .. } if why.kind == ReasonKind::Crashed)
             });
@@ -389,7 +389,7 @@ impl QueueChange {
 
         let mut notes = Vec::new();
         for (number, recipient) in &queued.recipients {
-            let Some(command) = self.command(&queued, *number, recipient).await? else {
+            let Some(command) = self.build_recipient_command(&queued, *number, recipient).await? else {
                 continue;
             };
             if let Command::Settle(Settle {
@@ -424,7 +424,7 @@ impl QueueChange {
     }
 
     /// Builds the store command that applies the action to one recipient. Returns `None` if the recipient needs no change.
-    async fn command(
+    async fn build_recipient_command(
         &self,
         queued: &QueuedMessage,
         number: RecipientNumber,
@@ -432,7 +432,10 @@ impl QueueChange {
     ) -> Result<Option<Command>, Problem> {
         let time = QueueTime::of(&self.context.clock);
         let now = time.system();
-        let why = Reason::new(ReasonKind::Operator, trail_entry(&self.action, &self.call));
+        let why = Reason::new(
+            ReasonKind::Operator,
+            describe_action_for_history(&self.action, &self.call),
+        );
         let scheduled = scheduled_time(queued, recipient, time);
         let next_due = scheduled.unwrap_or(now);
 
@@ -446,7 +449,12 @@ impl QueueChange {
                     actor: TRAIL_ACTOR_PATH.to_owned(),
                 })));
             }
-            (Action::Bounce, _) => return self.bounce(queued, number, recipient).await.map(Some),
+            (Action::Bounce, _) => {
+                return self
+                    .build_bounce_command(queued, number, recipient)
+                    .await
+                    .map(Some);
+            }
             (Action::Hold, _) => (Settlement::Held { why }, None),
             // The recipient is already due and waits only for its domain's pause, which is ended separately.
             (Action::Release | Action::Retry, RecipientState::Due(due))
@@ -477,7 +485,7 @@ impl QueueChange {
         })))
     }
 
-    async fn bounce(
+    async fn build_bounce_command(
         &self,
         queued: &QueuedMessage,
         number: RecipientNumber,
@@ -573,7 +581,7 @@ pub(crate) fn format_count(count: usize, one: &str) -> String {
 
 /// The text that a message's trail (delivery history) shows for an administrator's action, cut to the length that a record can
 /// hold.
-fn trail_entry(action: &Action, call: &Call) -> String {
+fn describe_action_for_history(action: &Action, call: &Call) -> String {
     let done = match action {
         Action::Hold => "held",
         Action::Release => "released",

@@ -77,7 +77,7 @@ impl Operation for QueueDomains {
 
         let mut running: HashMap<String, Row> = HashMap::new();
         if let Ok(tree) = context.running() {
-            for path in domains.iter().map(|domain| domain.path()) {
+            for path in domains.iter().map(|domain| domain.queue_actor_path()) {
                 let row = tree.tree_to(&path, 0).pop();
                 running.extend(row.filter(|row| row.phase.is_running()).map(|row| (path, row)));
             }
@@ -86,9 +86,9 @@ impl Operation for QueueDomains {
         let config = context.config();
         let now = context.clock.timestamp();
         let row = |domain: WaitingDomain| {
-            let row = running.get(&domain.path());
+            let row = running.get(&domain.queue_actor_path());
             let state = row.map_or_else(|| domain.state(now), phase);
-            domain.row(state, &config)
+            domain.into_listing_row(state, &config)
         };
         Ok(Page {
             items: domains.into_iter().map(row).collect(),
@@ -106,12 +106,17 @@ pub async fn idle_queues(context: &AdminContext) -> Result<Vec<ActorRow>, Proble
     let domains = waiting_domains(context, None, false, MAX_LISTED_DOMAINS as usize).await?;
     let now = context.clock.timestamp();
     let row = |domain: &WaitingDomain| {
-        let next = domain.next();
-        let reason = match domain.why() {
+        let next = domain.next_attempt_time();
+        let reason = match domain.wait_reason() {
             Some(why) => format!("{} until {next}: {why}", why.kind.name()),
             None => format!("until {next}"),
         };
-        ActorRow::idle(domain.path(), RemoteQueue::CLASS, domain.state(now), reason)
+        ActorRow::idle(
+            domain.queue_actor_path(),
+            RemoteQueue::CLASS,
+            domain.state(now),
+            reason,
+        )
     };
     Ok(domains.iter().map(row).collect())
 }
@@ -166,7 +171,7 @@ async fn waiting_domains(
                         last: None,
                         pause,
                     };
-                    waiting.count(&view, tenant)?;
+                    waiting.count_recipients(&view, tenant)?;
                     found.push(waiting);
                 }
             }
@@ -177,7 +182,7 @@ async fn waiting_domains(
 }
 
 impl WaitingDomain {
-    fn count(&mut self, view: &View, tenant: TenantId) -> Result<(), Problem> {
+    fn count_recipients(&mut self, view: &View, tenant: TenantId) -> Result<(), Problem> {
         let queue = Destination::Remote(self.domain.clone());
         let rows = spool::due_from(view, tenant, &queue, Timestamp::EPOCH, MAX_COUNTED_RECIPIENTS)?;
         self.recipients = rows.len();
@@ -190,17 +195,17 @@ impl WaitingDomain {
     }
 
     /// The supervision path that the domain's queue actor has while it runs.
-    fn path(&self) -> String {
+    fn queue_actor_path(&self) -> String {
         format!("/tenants/{}/queues/remote/{}", self.branch, self.domain)
     }
 
-    fn next(&self) -> Timestamp {
+    fn next_attempt_time(&self) -> Timestamp {
         self.pause
             .as_ref()
             .map_or(self.due, |pause| pause.until.max(self.due))
     }
 
-    fn why(&self) -> Option<&Reason> {
+    fn wait_reason(&self) -> Option<&Reason> {
         self.pause.as_ref().map(|pause| &pause.why).or(self.last.as_ref())
     }
 
@@ -212,7 +217,7 @@ impl WaitingDomain {
         }
     }
 
-    fn row(self, state: &'static str, config: &Config) -> QueueDomain {
+    fn into_listing_row(self, state: &'static str, config: &Config) -> QueueDomain {
         let route = config.route(&self.domain, None, &self.branch);
         let mut route = route.map_or_else(|| "mail servers of the domain".to_owned(), ToString::to_string);
         if config.routes_by_mx()
@@ -223,11 +228,11 @@ impl WaitingDomain {
             route += ", unless a route by MX matches";
         }
 
-        let why = self.why();
+        let why = self.wait_reason();
         QueueDomain {
             state,
             recipients: self.recipients as u64,
-            next_attempt: Some(self.next().into()),
+            next_attempt: Some(self.next_attempt_time().into()),
             why: why.map(|reason| reason.kind.name()),
             last_error: why.map(|reason| reason.text.clone()),
             failures: self.pause.as_ref().map_or(0, |pause| pause.failures),

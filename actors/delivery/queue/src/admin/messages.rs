@@ -16,16 +16,16 @@ use store::{
 
 use super::{
     selection::{Filter, QueuedMessage, Selection, require_queued},
-    why::{WaitExplanation, explain_all},
+    why::{WaitExplanation, explain_pending_recipients},
 };
 
 /// The default and the maximum number of messages in the answer of `queue list`.
 const DEFAULT_LISTED_MESSAGES: u64 = 100;
 const MAX_LISTED_MESSAGES: u64 = 100_000;
 /// How many messages are read from the queue, and sent to the client, at a time.
-const BATCH_SIZE: usize = 1000;
+const MESSAGES_PER_BATCH: usize = 1000;
 /// `queue why` groups recipients by their reason for waiting, and sends its rows to the client once it has this many groups.
-const MAX_REASONS: usize = 100;
+const MAX_REASON_GROUPS_PER_BATCH: usize = 100;
 
 /// List the recipients in the queue, for each tenant the oldest message first
 #[derive(Deserialize, JsonSchema)]
@@ -70,17 +70,17 @@ impl Operation for QueueList {
         let mut reader = self.filter.reader(context, after).await?;
         loop {
             let messages = reader
-                .read_next_batch(left.min(BATCH_SIZE))
+                .read_next_batch(left.min(MESSAGES_PER_BATCH))
                 .await?
                 .unwrap_or_default();
             left -= messages.len();
             let now = context.clock.timestamp();
             let rows = messages
                 .iter()
-                .flat_map(|it| rows(it, reader.tenant_name(it.tenant), now));
+                .flat_map(|it| build_recipient_rows(it, reader.tenant_name(it.tenant), now));
             let page = Page {
                 items: rows.collect(),
-                next: reader.last().map(|last| last.to_string()),
+                next: reader.last_scanned_message().map(|last| last.to_string()),
             };
             if left == 0 || page.next.is_none() {
                 return Ok(page);
@@ -90,8 +90,12 @@ impl Operation for QueueList {
     }
 }
 
-fn state(queued: &QueuedMessage, recipient: &SpoolRecipient, now: Timestamp) -> (&'static str, Timestamp) {
-    match (&recipient.state, queued.pause(recipient)) {
+fn recipient_state_and_time(
+    queued: &QueuedMessage,
+    recipient: &SpoolRecipient,
+    now: Timestamp,
+) -> (&'static str, Timestamp) {
+    match (&recipient.state, queued.delaying_domain_pause(recipient)) {
         (RecipientState::Held { since, .. }, _) => ("held", *since),
         _ if recipient.awaits_release() => ("waiting", queued.message.first_due()),
         (RecipientState::Due(_), Some(pause)) => ("paused", pause.until),
@@ -100,10 +104,10 @@ fn state(queued: &QueuedMessage, recipient: &SpoolRecipient, now: Timestamp) -> 
     }
 }
 
-fn rows(queued: &QueuedMessage, tenant: Option<&str>, now: Timestamp) -> Vec<QueueRow> {
+fn build_recipient_rows(queued: &QueuedMessage, tenant: Option<&str>, now: Timestamp) -> Vec<QueueRow> {
     let row = |(number, recipient): &(RecipientNumber, SpoolRecipient)| {
-        let (state, when) = state(queued, recipient, now);
-        let why = queued.reason(recipient);
+        let (state, when) = recipient_state_and_time(queued, recipient, now);
+        let why = queued.wait_reason(recipient);
         QueueRow {
             tenant: tenant.map(str::to_owned),
             message: queued.id.to_string(),
@@ -177,7 +181,7 @@ impl Operation for QueueShow {
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<QueueDetails, Problem> {
         let queued = require_queued(context, self.message.0).await?;
-        let pending = describe_pending(context, &queued).await?;
+        let pending = describe_pending_recipients(context, &queued).await?;
 
         let tenant = queued.tenant;
         let id = queued.id;
@@ -225,9 +229,9 @@ impl Operation for QueueWhy {
         let mut reader = self.selection.reader(context).await?;
         let mut rows = Vec::<QueueRecipient>::new();
         let mut done = 0;
-        while let Some(part) = reader.read_next_batch(BATCH_SIZE).await? {
+        while let Some(part) = reader.read_next_batch(MESSAGES_PER_BATCH).await? {
             for queued in part {
-                for row in describe_pending(context, &queued).await? {
+                for row in describe_pending_recipients(context, &queued).await? {
                     match rows
                         .iter_mut()
                         .find(|known| known.has_same_route_and_reason(&row))
@@ -237,7 +241,7 @@ impl Operation for QueueWhy {
                     }
                 }
                 done += 1;
-                if rows.len() >= MAX_REASONS {
+                if rows.len() >= MAX_REASON_GROUPS_PER_BATCH {
                     call.output.part(std::mem::take(&mut rows)).await?;
                 }
             }
@@ -253,11 +257,11 @@ impl QueueRecipient {
     }
 }
 
-async fn describe_pending(
+async fn describe_pending_recipients(
     context: &AdminContext,
     queued: &QueuedMessage,
 ) -> Result<Vec<QueueRecipient>, Problem> {
-    let explanations = explain_all(context, queued).await?;
+    let explanations = explain_pending_recipients(context, queued).await?;
     let now = context.clock.timestamp();
     let snapshot = directory::current_snapshot(context).await?;
 
@@ -287,7 +291,7 @@ async fn describe_pending(
                 Route::Tenant(_) if context.store.tenant().is_some() => "this server".to_owned(),
                 Route::Tenant(tenant) => format!("tenant {}", tenant.get()),
             },
-            state: state(queued, recipient, now).0,
+            state: recipient_state_and_time(queued, recipient, now).0,
             attempts: recipient.attempts,
             why: explanation.reason,
             since: explanation.since.into(),

@@ -9,7 +9,7 @@ use store::key::Partition;
 use supervision::Running;
 
 use super::queue_state::QueueState;
-use crate::attempt::crash_subject;
+use crate::attempt::crash_count_key;
 
 const STATE_SERVICE: &str = "local_queue_state";
 const RESET_CRASHES_SERVICE: &str = "forgive_crashes";
@@ -27,7 +27,7 @@ pub fn serve(admin: &AdminContext) {
         let running = context.running();
         async move {
             match running {
-                Ok(running) => QueueState::local(&running, &branch, message).await,
+                Ok(running) => QueueState::inspect_local_queue(&running, &branch, message).await,
                 Err(_) => QueueState::not_running(),
             }
         }
@@ -36,7 +36,7 @@ pub fn serve(admin: &AdminContext) {
     let context = admin.clone();
     admin.serve(RESET_CRASHES_SERVICE, move |message: MessageId| {
         if let Ok(running) = context.running() {
-            running.forgive(crash_subject(message));
+            running.forgive(crash_count_key(message));
         }
         ready(())
     });
@@ -53,18 +53,18 @@ pub(super) async fn reset_crash_counts(context: &AdminContext, message: MessageI
 
 /// Finds out what the local queue responsible for a message is doing, asking another node if necessary. `branch` is the tenant's
 /// supervision path.
-pub(super) async fn local_state(
+pub(super) async fn ask_local_queue_state(
     context: &AdminContext,
     running: &Running,
     branch: &str,
     message: MessageId,
 ) -> QueueState {
     let Some((number, name)) = delivering_node(context, message) else {
-        return QueueState::local(running, branch, message).await;
+        return QueueState::inspect_local_queue(running, branch, message).await;
     };
 
     let answer = if number == context.number() {
-        Ok(QueueState::local(running, branch, message).await)
+        Ok(QueueState::inspect_local_queue(running, branch, message).await)
     } else {
         context
             .ask(number, STATE_SERVICE, &(branch, message), ANSWER_TIMEOUT)
@@ -72,7 +72,7 @@ pub(super) async fn local_state(
     };
     match answer {
         Ok(state) if context.others().is_empty() => state,
-        Ok(state) => state.on_node(&name),
+        Ok(state) => state.with_node_name(&name),
         Err(error) => QueueState::Stopped {
             reason: format!("the node {name} has to deliver it, and cannot be asked: {error}"),
             advice: "see shard list; another node takes over from one that has failed".to_owned(),

@@ -6,7 +6,7 @@ use message::{DomainName, id::MessageId};
 use serde::{Deserialize, Serialize};
 use supervision::{Phase, Row, Running, Value};
 
-use crate::attempt::crash_subject;
+use crate::attempt::crash_count_key;
 
 /// What a queue actor is currently doing with regard to one message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,7 +61,7 @@ impl QueueState {
 
     /// Adds the name of the queue's cluster node to the explanation and the advice, because commands about actors must be run on
     /// that node.
-    pub(super) fn on_node(self, name: &str) -> Self {
+    pub(super) fn with_node_name(self, name: &str) -> Self {
         match self {
             Self::Stopped { reason, advice } => Self::Stopped {
                 reason: format!("{reason} on the node {name}"),
@@ -76,11 +76,11 @@ impl QueueState {
     }
 
     /// Finds out what a tenant's local queue is doing with a message. `branch` is the tenant's supervision path.
-    pub(super) async fn local(running: &Running, branch: &str, message: MessageId) -> Self {
+    pub(super) async fn inspect_local_queue(running: &Running, branch: &str, message: MessageId) -> Self {
         let mut deliveries = running
             .tree(&format!("{branch}/queues/local/deliveries"))
             .into_iter();
-        if let Some(row) = deliveries.find(|row| row.subject == Some(crash_subject(message))) {
+        if let Some(row) = deliveries.find(|row| row.subject == Some(crash_count_key(message))) {
             return Self::Delivering {
                 actor: row.path,
                 time: row.oldest,
@@ -114,7 +114,7 @@ impl QueueState {
     }
 
     /// Finds out what the queue of a remote domain is doing with a message. `branch` is the tenant's supervision path.
-    pub(super) async fn remote(
+    pub(super) async fn inspect_remote_queue(
         running: &Running,
         branch: &str,
         message: MessageId,

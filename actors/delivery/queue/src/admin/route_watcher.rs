@@ -51,7 +51,7 @@ const RETRY_DELAY_AFTER_CHANGE: Duration = Duration::from_secs(1);
 const STORE_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// How many queued messages are read and made due concurrently.
-const BATCH_SIZE: usize = 256;
+const MESSAGES_PER_BATCH: usize = 256;
 
 /// The actor that retries waiting mail after its route has changed. It handles no actor messages, and works in background tasks.
 pub struct RouteWatcher;
@@ -128,7 +128,7 @@ async fn retry_after_route_change(context: AdminContext, config: Arc<Config>, ca
     }
 
     let at = context.clock.timestamp();
-    while let Err(error) = compare_routes(&context, &config, cause, at).await {
+    while let Err(error) = retry_mail_if_routes_changed(&context, &config, cause, at).await {
         tracing::warn!(target: "angarium::queue", %error, "cannot look for mail whose route has changed");
         sleep(STORE_RETRY_DELAY).await;
     }
@@ -154,7 +154,7 @@ async fn retry_after_edge_reconnects(context: AdminContext) {
     }
 }
 
-async fn compare_routes(
+async fn retry_mail_if_routes_changed(
     context: &AdminContext,
     config: &Arc<Config>,
     cause: RouteCheckTrigger,
@@ -236,13 +236,13 @@ async fn retry_affected_mail(context: &AdminContext, changes: RouteChanges) -> R
     let mut reader = Filter::default().reader(context, None).await?;
     let mut paused = HashSet::new();
 
-    while let Some(mut part) = reader.read_next_batch(BATCH_SIZE).await? {
+    while let Some(mut part) = reader.read_next_batch(MESSAGES_PER_BATCH).await? {
         let directory = context.service::<Directory>()?.snapshot();
         let shared = changes.clone();
         let read = context.node.read(move |store| {
             let view = store.snapshot();
             part.retain_mut(|queued| {
-                queued.retain(|queued, recipient| {
+                queued.retain_recipients(|queued, recipient| {
                     shared.may_unblock_recipient(&view, &directory, queued, recipient)
                 })
             });
@@ -258,7 +258,7 @@ async fn retry_affected_mail(context: &AdminContext, changes: RouteChanges) -> R
                     .filter(|(domain, _)| recipient.route.remote_domain() == Some(domain));
                 paused.extend(domains.map(|(domain, _)| (queued.tenant, domain.clone())));
                 if let Some(command) =
-                    make_due(&changes, &queued, *number, recipient, context.clock.timestamp())
+                    build_retry_now_command(&changes, &queued, *number, recipient, context.clock.timestamp())
                 {
                     let node = context.node.clone();
                     proposals
@@ -288,7 +288,7 @@ async fn retry_affected_mail(context: &AdminContext, changes: RouteChanges) -> R
 
 /// Builds the command that makes a recipient due now. Returns `None` if the recipient is already due and waits only for its
 /// domain's pause.
-fn make_due(
+fn build_retry_now_command(
     changes: &RouteChanges,
     queued: &QueuedMessage,
     number: RecipientNumber,
@@ -329,7 +329,8 @@ impl RouteChanges {
         queued: &QueuedMessage,
         recipient: &SpoolRecipient,
     ) -> bool {
-        let (Some(domain), Some(reason)) = (recipient.route.remote_domain(), queued.reason(recipient)) else {
+        let (Some(domain), Some(reason)) = (recipient.route.remote_domain(), queued.wait_reason(recipient))
+        else {
             return false;
         };
         let is_held = matches!(recipient.state, RecipientState::Held { .. })
@@ -348,7 +349,7 @@ impl RouteChanges {
             return true;
         }
 
-        let sender = routing::read_sender(
+        let sender = routing::read_routing_sender(
             view,
             &self.config,
             directory,

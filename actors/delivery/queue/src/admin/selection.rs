@@ -33,7 +33,7 @@ use store::{
 /// The maximum number of messages that are scanned to fill one batch of matching messages.
 const MAX_SCANNED_MESSAGES: usize = 100_000;
 /// How many messages are read from the store at once.
-const PAGE_SIZE: usize = 256;
+const MESSAGES_PER_STORE_READ: usize = 256;
 
 /// A selection of queued messages, by ids, by a filter, or by both.
 #[derive(Default, Deserialize, JsonSchema)]
@@ -117,16 +117,16 @@ impl Filter {
     }
 
     /// Reduces a message to its matching recipients. Returns `None` if the message or all its recipients do not match.
-    fn apply(&self, mut queued: QueuedMessage, time: QueueTime) -> Option<QueuedMessage> {
+    fn keep_matching_recipients(&self, mut queued: QueuedMessage, time: QueueTime) -> Option<QueuedMessage> {
         let has_any = self.matches_message(&queued.message, time)
-            && queued.retain(|queued, recipient| self.matches_recipient(queued, recipient));
+            && queued.retain_recipients(|queued, recipient| self.matches_recipient(queued, recipient));
         if has_any { Some(queued) } else { None }
     }
 
     fn matches_recipient(&self, queued: &QueuedMessage, recipient: &SpoolRecipient) -> bool {
         let domain = self.domain.as_ref();
         let identity = self.recipient.as_ref();
-        let kind = queued.reason(recipient).map(|reason| reason.kind);
+        let kind = queued.wait_reason(recipient).map(|reason| reason.kind);
         domain.is_none_or(|domain| recipient.route.remote_domain() == Some(&domain.0))
             && identity.is_none_or(|identity| matches_identity(&recipient.address, &identity.0))
             && self.why.as_ref().is_none_or(|wanted| kind == Some(wanted.0))
@@ -175,7 +175,7 @@ impl QueuedMessage {
     }
 
     /// Returns the backoff of the recipient's unreachable domain, if that backoff delays the recipient's next attempt.
-    pub(super) fn pause(&self, recipient: &SpoolRecipient) -> Option<&Pause> {
+    pub(super) fn delaying_domain_pause(&self, recipient: &SpoolRecipient) -> Option<&Pause> {
         let (Some(domain), RecipientState::Due(due)) = (recipient.route.remote_domain(), &recipient.state)
         else {
             return None;
@@ -185,8 +185,8 @@ impl QueuedMessage {
     }
 
     /// The reason why a recipient is held, or why its last attempt or its domain's last connection has failed.
-    pub(super) fn reason<'a>(&'a self, recipient: &'a SpoolRecipient) -> Option<&'a Reason> {
-        match (&recipient.state, self.pause(recipient)) {
+    pub(super) fn wait_reason<'a>(&'a self, recipient: &'a SpoolRecipient) -> Option<&'a Reason> {
+        match (&recipient.state, self.delaying_domain_pause(recipient)) {
             (RecipientState::Held { why, .. }, _) => Some(why),
             (RecipientState::Due(_), Some(pause)) => Some(&pause.why),
             (RecipientState::Due(_), None) => recipient.last.as_ref().map(|last| &last.why),
@@ -194,7 +194,10 @@ impl QueuedMessage {
     }
 
     /// Keeps only the recipients that satisfy `is_wanted`. Returns whether any recipient is left.
-    pub(super) fn retain(&mut self, mut is_wanted: impl FnMut(&Self, &SpoolRecipient) -> bool) -> bool {
+    pub(super) fn retain_recipients(
+        &mut self,
+        mut is_wanted: impl FnMut(&Self, &SpoolRecipient) -> bool,
+    ) -> bool {
         let mut recipients = std::mem::take(&mut self.recipients);
         recipients.retain(|(_, recipient)| is_wanted(self, recipient));
         self.recipients = recipients;
@@ -203,7 +206,10 @@ impl QueuedMessage {
 }
 
 /// Finds a queued message of any tenant by its id.
-pub(super) async fn find(context: &AdminContext, id: MessageId) -> Result<Option<QueuedMessage>, Problem> {
+pub(super) async fn find_queued_message(
+    context: &AdminContext,
+    id: MessageId,
+) -> Result<Option<QueuedMessage>, Problem> {
     let now = context.clock.timestamp();
     context
         .read(move |store| {
@@ -220,7 +226,7 @@ pub(super) async fn find(context: &AdminContext, id: MessageId) -> Result<Option
 }
 
 pub(super) async fn require_queued(context: &AdminContext, id: MessageId) -> Result<QueuedMessage, Problem> {
-    find(context, id).await?.ok_or_else(|| {
+    find_queued_message(context, id).await?.ok_or_else(|| {
         Problem::not_found(format!(
             "message {id} is not in the queue; trace {id} shows what happened to it"
         ))
@@ -253,7 +259,7 @@ enum UnreadMessages {
 
 impl Selection {
     /// Selects all mail that an account has submitted, from any sender address.
-    pub(super) fn of_login(account: AccountId) -> Self {
+    pub(super) fn submitted_by(account: AccountId) -> Self {
         let filter = Filter {
             login: Some(account),
             ..Filter::default()
@@ -325,7 +331,7 @@ impl Selection {
         for id in ids {
             let queued = require_queued(context, id).await?;
             if filter.tenant.is_none() || reader.tenants.iter().any(|(tenant, _)| *tenant == queued.tenant) {
-                messages.extend(filter.apply(queued, time));
+                messages.extend(filter.keep_matching_recipients(queued, time));
             }
         }
         reader.next = UnreadMessages::Messages(messages);
@@ -406,7 +412,7 @@ impl SelectionReader {
     }
 
     /// The id of the last message that was scanned, as the cursor for the next page. Returns `None` if no more messages can follow.
-    pub(super) fn last(&self) -> Option<MessageId> {
+    pub(super) fn last_scanned_message(&self) -> Option<MessageId> {
         match self.next {
             UnreadMessages::After(Some((_, last))) => Some(last),
             _ => None,
@@ -445,12 +451,18 @@ fn read_matching_batch(
             }
             let mut position = started.map(|after| message_key(tenant, after).bytes);
             loop {
-                let page = spool::messages(&snapshot, tenant, partition, position.as_deref(), PAGE_SIZE)?;
+                let page = spool::messages(
+                    &snapshot,
+                    tenant,
+                    partition,
+                    position.as_deref(),
+                    MESSAGES_PER_STORE_READ,
+                )?;
                 for (id, message) in page.rows {
                     scanned += 1;
                     if filter.matches_message(&message, time) {
                         let queued = QueuedMessage::read(&snapshot, tenant, id, message, time.system())?;
-                        found.extend(filter.apply(queued, time));
+                        found.extend(filter.keep_matching_recipients(queued, time));
                     }
                     if found.len() >= limit || scanned >= MAX_SCANNED_MESSAGES {
                         return Ok((found, Some((tenant, id))));

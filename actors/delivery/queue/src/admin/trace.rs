@@ -20,8 +20,8 @@ use store::{
 };
 
 use super::{
-    selection::find,
-    why::{WaitExplanation, explain_all},
+    selection::find_queued_message,
+    why::{WaitExplanation, explain_pending_recipients},
 };
 
 /// Show what happened to a message, step by step
@@ -75,7 +75,7 @@ impl Operation for Trace {
         match changes {
             Some(changes) if !is_done => {
                 call.output.part(rows).await?;
-                follow(context, message, changes, sent, call).await
+                stream_new_steps(context, message, changes, sent, call).await
             }
             _ => Ok(rows),
         }
@@ -84,7 +84,7 @@ impl Operation for Trace {
 
 /// Implements `--follow`: streams each new step to the client when it is committed. Returns the final steps once the message has
 /// left the queue.
-async fn follow(
+async fn stream_new_steps(
     context: &AdminContext,
     message: MessageId,
     mut changes: Changes,
@@ -139,7 +139,7 @@ async fn read_new_steps(
     let row = |(key, step): (TrailKey, TrailStep)| TraceRow {
         at: step.at.into(),
         recipient: key.recipient.map(|number| number.get()),
-        event: describe(&step),
+        event: describe_step(&step),
         actor: Some(step.actor).filter(|actor| !actor.is_empty()),
     };
     Ok(new.map(row).collect())
@@ -147,10 +147,10 @@ async fn read_new_steps(
 
 /// Builds one row for each pending recipient that says why the recipient waits. Returns no rows if the message has left the queue.
 async fn explain_waiting(context: &AdminContext, message: MessageId) -> Result<Vec<TraceRow>, Problem> {
-    let Some(queued) = find(context, message).await? else {
+    let Some(queued) = find_queued_message(context, message).await? else {
         return Ok(Vec::new());
     };
-    let explanations = explain_all(context, &queued).await?;
+    let explanations = explain_pending_recipients(context, &queued).await?;
     let numbers = queued.recipients.iter().map(|(number, _)| number.get());
     let row = |(number, explanation): (u16, WaitExplanation)| TraceRow {
         at: context.clock.timestamp().into(),
@@ -174,7 +174,7 @@ fn is_change_of_message(change: &Change, wanted: MessageId) -> bool {
 }
 
 /// Describes a step of a message's trail (delivery history) in one line.
-fn describe(step: &TrailStep) -> String {
+fn describe_step(step: &TrailStep) -> String {
     match &step.event {
         TrailEvent::Accepted {
             arrival,
@@ -331,7 +331,7 @@ mod tests {
             event,
         };
         assert_eq!(
-            describe(&step),
+            describe_step(&step),
             "accepted 10 bytes from <j\u{fc}rgen@b\u{fc}cher.example> SMTPUTF8 to <a@example.org> NOTIFY=NEVER \
              ORCPT=rfc822;a+2Bb@example.org to <b@xn--pple-43d.example>; replied \"250 Ok\""
         );

@@ -106,7 +106,7 @@ enum DeliveryState {
 }
 
 impl DeliveryState {
-    fn of(recipient: u16, steps: &[(TrailKey, TrailStep)]) -> Self {
+    fn from_history(recipient: u16, steps: &[(TrailKey, TrailStep)]) -> Self {
         let own = steps
             .iter()
             .filter(|(key, _)| key.recipient.is_some_and(|number| number.get() == recipient));
@@ -129,7 +129,7 @@ impl Operation for Find {
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let mut refusals = match self.after {
-            None => self.refusals().run(context, call).await?,
+            None => self.refused_mail_query().run(context, call).await?,
             Some(_) => RefusalPage::default(),
         };
         if refusals.next.is_some() {
@@ -138,7 +138,7 @@ impl Operation for Find {
         }
 
         let caller = call.caller.clone();
-        let accepted = context.read(move |store| self.page(&store.snapshot(), &caller));
+        let accepted = context.read(move |store| self.read_result_page(&store.snapshot(), &caller));
         let Page { items, next } = accepted.await?;
         Ok(FoundMail {
             notes: refusals.notes,
@@ -150,7 +150,7 @@ impl Operation for Find {
 }
 
 impl Find {
-    fn refusals(&self) -> RefusalList {
+    fn refused_mail_query(&self) -> RefusalList {
         RefusalList {
             search: self.search.clone(),
             client: self.client.clone(),
@@ -168,7 +168,7 @@ impl Find {
             && self.until.as_deref().is_none_or(|until| message.at.0 <= *until)
     }
 
-    fn page(&self, view: &View, caller: &Caller) -> Result<Page<FoundMessage>, Problem> {
+    fn read_result_page(&self, view: &View, caller: &Caller) -> Result<Page<FoundMessage>, Problem> {
         let search = self.search.as_deref().unwrap_or_default().trim();
         // The user may have pasted a whole SMTP reply, whose last word is the message's id.
         let named = match search.rsplit(' ').next().map(str::parse) {
@@ -187,8 +187,8 @@ impl Find {
             let mut examined = 0;
             trail::newest_first(view, self.after.as_deref().copied(), &mut |tenant, id, first| {
                 found.extend(
-                    VisibleMessage::of(view, tenant, id, &first, caller)
-                        .filter(|it| self.is_selected(it) && it.contains(&wanted)),
+                    VisibleMessage::from_first_step(view, tenant, id, &first, caller)
+                        .filter(|it| self.is_selected(it) && it.matches_search_text(&wanted)),
                 );
                 examined += 1;
                 if found.len() < limit && examined < MAX_SEARCHED_TRAILS {
@@ -201,7 +201,7 @@ impl Find {
 
         let items = found
             .iter()
-            .map(|it| it.row(view, &trail::of_message(view, it.tenant, it.id)?));
+            .map(|it| it.build_result_row(view, &trail::of_message(view, it.tenant, it.id)?));
         Ok(Page {
             items: items.collect::<Result<_, _>>()?,
             next,
@@ -236,10 +236,16 @@ impl VisibleMessage {
             return Ok(None);
         };
         let first = trail::accepted(view, tenant, id)?;
-        Ok(first.and_then(|first| Self::of(view, tenant, id, &first, caller)))
+        Ok(first.and_then(|first| Self::from_first_step(view, tenant, id, &first, caller)))
     }
 
-    fn of(view: &View, tenant: TenantId, id: MessageId, first: &TrailStep, caller: &Caller) -> Option<Self> {
+    fn from_first_step(
+        view: &View,
+        tenant: TenantId,
+        id: MessageId,
+        first: &TrailStep,
+        caller: &Caller,
+    ) -> Option<Self> {
         let TrailEvent::Accepted {
             arrival,
             reverse_path,
@@ -288,7 +294,7 @@ impl VisibleMessage {
         })
     }
 
-    fn contains(&self, folded: &str) -> bool {
+    fn matches_search_text(&self, folded: &str) -> bool {
         let addresses = self.recipients.iter().map(|(_, name)| name).chain([&self.from]);
         addresses
             .chain(&self.subject)
@@ -296,7 +302,11 @@ impl VisibleMessage {
             .any(|text| fold(text).contains(folded))
     }
 
-    fn junk_for(&self, view: &View, steps: &[(TrailKey, TrailStep)]) -> Result<Vec<String>, Problem> {
+    fn recipients_with_junk_copy(
+        &self,
+        view: &View,
+        steps: &[(TrailKey, TrailStep)],
+    ) -> Result<Vec<String>, Problem> {
         let mut names = Vec::new();
         for (key, step) in steps {
             let TrailEvent::Appended {
@@ -320,11 +330,15 @@ impl VisibleMessage {
         Ok(names)
     }
 
-    fn row(&self, view: &View, steps: &[(TrailKey, TrailStep)]) -> Result<FoundMessage, Problem> {
+    fn build_result_row(
+        &self,
+        view: &View,
+        steps: &[(TrailKey, TrailStep)],
+    ) -> Result<FoundMessage, Problem> {
         let states = self
             .recipients
             .iter()
-            .map(|(number, _)| DeliveryState::of(*number, steps));
+            .map(|(number, _)| DeliveryState::from_history(*number, steps));
         let mut to: Vec<_> = self.recipients.iter().map(|(_, name)| name.clone()).collect();
         to.dedup();
         Ok(FoundMessage {
@@ -333,7 +347,7 @@ impl VisibleMessage {
             state: states
                 .max()
                 .expect_or(DeliveryState::Queued, "a found message has a recipient"),
-            junk_for: self.junk_for(view, steps)?,
+            junk_for: self.recipients_with_junk_copy(view, steps)?,
             from: self.from.clone(),
             to,
             subject: self.subject.clone(),

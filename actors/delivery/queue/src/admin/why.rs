@@ -21,7 +21,7 @@ use store::{
     },
 };
 
-use super::{other_nodes::local_state, queue_state::QueueState, selection::QueuedMessage};
+use super::{other_nodes::ask_local_queue_state, queue_state::QueueState, selection::QueuedMessage};
 use crate::{forwarded::is_forwarded, schedule::is_scheduled_by_sender, time::QueueTime};
 
 /// The input for explaining why one recipient is still in the queue.
@@ -57,7 +57,7 @@ pub(super) struct WaitExplanation {
 }
 
 /// Explains for each pending recipient of a message why it waits, in the order of `queued.recipients`.
-pub(super) async fn explain_all(
+pub(super) async fn explain_pending_recipients(
     context: &AdminContext,
     queued: &QueuedMessage,
 ) -> Result<Vec<WaitExplanation>, Problem> {
@@ -89,8 +89,10 @@ pub(super) async fn explain_all(
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(match (context.running(), domain) {
                 (Err(_), _) => QueueState::not_running(),
-                (Ok(running), None) => local_state(context, &running, &branch, queued.id).await,
-                (Ok(running), Some(domain)) => QueueState::remote(&running, &branch, queued.id, domain).await,
+                (Ok(running), None) => ask_local_queue_state(context, &running, &branch, queued.id).await,
+                (Ok(running), Some(domain)) => {
+                    QueueState::inspect_remote_queue(&running, &branch, queued.id, domain).await
+                }
             }),
         };
         explained.push(explain_wait(&PendingRecipient {
@@ -100,7 +102,7 @@ pub(super) async fn explain_all(
             is_account_deleted: deleted.contains(number),
             is_forwarded: forwarded.contains(number),
             queue,
-            pause: queued.pause(recipient),
+            pause: queued.delaying_domain_pause(recipient),
             config: &context.config(),
             now: now_for_due_check(&queued.message, recipient, QueueTime::of(&context.clock)),
         }));
@@ -185,14 +187,14 @@ fn explain_wait(pending: &PendingRecipient<'_>) -> WaitExplanation {
                 expires: is_mail.then(|| {
                     QueueTime::certain(pending.now).expiry(pending.message, recipient, pending.config)
                 }),
-                ..adjust_to_queue_state(explain_due(pending, *due), pending, *due)
+                ..adjust_to_queue_state(explain_wait_for_attempt(pending, *due), pending, *due)
             }
         }
     }
 }
 
 /// Explains from its spool records why a recipient that is not held is still waiting.
-fn explain_due(pending: &PendingRecipient<'_>, due: Timestamp) -> WaitExplanation {
+fn explain_wait_for_attempt(pending: &PendingRecipient<'_>, due: Timestamp) -> WaitExplanation {
     let PendingRecipient {
         id, recipient, now, ..
     } = *pending;

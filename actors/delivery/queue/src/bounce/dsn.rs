@@ -76,19 +76,19 @@ impl From<Problem> for NoDsnReason {
 impl ResultCommandBuilder<'_> {
     /// Writes the success report (DSN) for a recipient whose sender has asked for one. The caller commits the report together with the
     /// recipient's new state. Returns `None` if no report can be sent.
-    pub(crate) async fn success_report(
+    pub(crate) async fn write_success_report(
         &self,
         recipient: DueRecipient,
         action: DeliveryAction,
     ) -> Option<Accept> {
         let report = Box::pin(async {
-            let view = recipient.read(self.node, self.tenant).await?;
+            let view = recipient.read_queue_records(self.node, self.tenant).await?;
             let view = view.ok_or(NoDsnReason::Pointless("the recipient is done"))?;
             let action = match self.directory.resolve(&original_address(&view.recipient)) {
                 Resolution::Local(_, routes) if routes.len() > 1 => DeliveryAction::Expanded,
                 _ => action,
             };
-            self.report_to_sender(recipient.message, &view, action, None)
+            self.write_report_to_sender(recipient.message, &view, action, None)
                 .await
         });
         let report = report.await;
@@ -99,7 +99,7 @@ impl ResultCommandBuilder<'_> {
     }
 
     /// Writes the DSN for the sender of a message. The caller commits the DSN together with the recipient's new state.
-    pub(super) async fn report_to_sender(
+    pub(super) async fn write_report_to_sender(
         &self,
         message: MessageId,
         view: &SpoolView,
@@ -197,7 +197,7 @@ impl ResultCommandBuilder<'_> {
         // A message whose redirect has failed is delivered back to the redirecting account, and its header still names the
         // redirect's target. Remove those fields before the DSN quotes the header to the sender.
         if matches!(view.recipient.route, Route::Local(_)) {
-            returned = privacy::without_redirects(&returned);
+            returned = privacy::without_redirect_fields(&returned);
         }
         if named != view.recipient.address {
             cause =

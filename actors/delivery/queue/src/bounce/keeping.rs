@@ -35,7 +35,7 @@ use super::{
 };
 use crate::{
     attempt::Failure,
-    forwarded::{FailedForward, Forwarder, ForwarderKind, failed_forward},
+    forwarded::{FailedForward, Forwarder, ForwarderKind, classify_failed_forward},
 };
 
 /// When a redirect fails, the message is returned to the redirecting account, and a record prevents a second return. That record
@@ -57,7 +57,7 @@ impl ResultCommandBuilder<'_> {
     ///
     /// # Errors
     /// Fails if the store cannot be read or written. The attempt must then be retried.
-    pub(super) async fn keep_forwarded(
+    pub(super) async fn keep_failed_forward(
         &self,
         id: MessageId,
         view: &SpoolView,
@@ -71,9 +71,9 @@ impl ResultCommandBuilder<'_> {
         let tenant = self.tenant;
         let directory = self.directory.snapshot();
         let spooled = view.clone();
-        let found = self
-            .node
-            .try_read(move |store| failed_forward(&store.snapshot(), &directory, tenant, id, &spooled));
+        let found = self.node.try_read(move |store| {
+            classify_failed_forward(&store.snapshot(), &directory, tenant, id, &spooled)
+        });
         let forwarder = match found.await? {
             Some(FailedForward::Of(forwarder)) => forwarder,
             Some(FailedForward::KeptCopy) => return Ok(WhereKept::Held),
@@ -102,7 +102,7 @@ impl ResultCommandBuilder<'_> {
                 let copy = self
                     .build_returned_copy(id, view, &forwarder, Route::Local(account))
                     .await;
-                self.queue_once(copy, account, original).await?;
+                self.queue_returned_copy_once(copy, account, original).await?;
                 WhereKept::InAccount
             }
             _ => WhereKept::Held,
@@ -111,7 +111,12 @@ impl ResultCommandBuilder<'_> {
 
     /// Queues the copy that returns an undeliverable redirect to the redirecting account, unless another failed redirect of the
     /// same original message has queued a copy already.
-    async fn queue_once(&self, copy: Accept, account: AccountId, original: MessageId) -> Result<(), Problem> {
+    async fn queue_returned_copy_once(
+        &self,
+        copy: Accept,
+        account: AccountId,
+        original: MessageId,
+    ) -> Result<(), Problem> {
         let name = format!("{account}/not-forwarded/{original}");
         let queued = Tracked {
             expires: self.node.clock.latest() + self.config.outbound.expire + RETURN_RECORD_EXTRA_LIFETIME,

@@ -130,7 +130,7 @@ impl ResultCommandBuilder<'_> {
                     }
                 }
                 Some(NoticeRecipients {
-                    record_name: record_name(&forwarder.address),
+                    record_name: last_notice_record_name(&forwarder.address),
                     routes,
                 })
             }
@@ -147,7 +147,7 @@ impl ResultCommandBuilder<'_> {
                 Some(NoticeRecipients {
                     // Limit the notices for each forwarding target, not for each forwarding address: a catch-all has any number of
                     // addresses.
-                    record_name: record_name(target),
+                    record_name: last_notice_record_name(target),
                     routes: vec![(target.clone(), Route::Remote(domain.clone()))],
                 })
             }
@@ -193,7 +193,7 @@ impl ResultCommandBuilder<'_> {
 
 /// The name of the record that limits the notices to an address. Record names are not encrypted, so the name contains a checksum
 /// instead of the address.
-fn record_name(address: &EmailAddress) -> String {
+fn last_notice_record_name(address: &EmailAddress) -> String {
     let checksum = crc32fast::hash(address.lookup_key().as_bytes());
     format!("forwarding-notice/{checksum:08x}")
 }

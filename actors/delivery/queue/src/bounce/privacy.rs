@@ -49,7 +49,7 @@ pub(super) fn hide_target_in_header(message: &[u8], target: &EmailAddress) -> By
 
 /// Removes the Received and X-Sieve-Redirected-From fields that each redirect has added to a returned message, whatever the
 /// redirect's target was.
-pub(super) fn without_redirects(message: &[u8]) -> Bytes {
+pub(super) fn without_redirect_fields(message: &[u8]) -> Bytes {
     let (header, body) = header_and_body(message);
 
     let mut kept: Vec<&[u8]> = Vec::new();

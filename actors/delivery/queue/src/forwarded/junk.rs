@@ -16,14 +16,14 @@ use store::record::{
     trail::Settlement,
 };
 
-use super::classify;
+use super::forwarder_from_records;
 use crate::attempt::truncate_for_record;
 
 /// The reason that a message's trail (delivery history) shows when an alias, a script or a forwarding rule does not forward junk.
 pub(crate) const JUNK_NOT_FORWARDED: &str = "junk is not forwarded (outbound.forward_junk)";
 
 /// Whether junk may be forwarded to this address on another server.
-pub(crate) fn may_get_junk(config: &Config, directory: &DirectorySnapshot, to: &EmailAddress) -> bool {
+pub(crate) fn may_forward_junk_to(config: &Config, directory: &DirectorySnapshot, to: &EmailAddress) -> bool {
     // A relay domain (a server behind this gateway, or the other half of a split domain) belongs to the same operator and has its
     // own Junk folders.
     config.outbound.forward_junk || directory.resolve(to) == Resolution::Relay
@@ -43,10 +43,10 @@ pub(crate) fn hold_junk(
     }
     // The envelope is enough to classify the message. The record of the message's arrival is needed only to recognise redirects and
     // list copies, which never contain junk.
-    classify(directory, None, message, recipient)?;
+    forwarder_from_records(directory, None, message, recipient)?;
 
     let junk = directory.junk_at_arrival(tenant, &message.reverse_path, &message.screening)?;
-    if may_get_junk(config, directory, &recipient.address) {
+    if may_forward_junk_to(config, directory, &recipient.address) {
         return None;
     }
     let why = Reason::new(

@@ -26,7 +26,7 @@ use store::{
 };
 
 use super::report::{FailureReport, ReportedFailure, is_mail_system};
-use crate::{provenance::original_address, replies::status_for_envelope};
+use crate::{provenance::original_address, replies::correct_status_if_sender_refused};
 
 /// How many of the newest messages are searched for the Message-ID that a bounce quotes. Message-IDs have no index.
 const MAX_SEARCHED_MESSAGES: usize = 1000;
@@ -35,7 +35,7 @@ const MAX_SEARCHED_MESSAGES: usize = 1000;
 const MIN_QUEUE_ID_LENGTH: usize = 8;
 
 /// Smart hosts that send their bounces from another domain, as pairs of the smart host's domain and the domain of its bounces.
-const BOUNCE_DOMAINS: [(&str, &str); 5] = [
+const SMART_HOST_BOUNCE_DOMAINS: [(&str, &str); 5] = [
     ("amazonaws.com", "amazonses.com"),
     ("gmail.com", "google.com"),
     ("gmail.com", "googlemail.com"),
@@ -183,8 +183,9 @@ impl Bounce {
         failure: &ReportedFailure,
         (key, last): &(TrailKey, TrailStep),
     ) -> Option<ProvenFailure> {
-        let receipt = AcceptingServer::of(last)?;
-        let is_from_server = self.is_from_server(client, report, &receipt, &sent.sender, address);
+        let receipt = AcceptingServer::from_delivery_step(last)?;
+        let is_from_server =
+            self.is_from_accepting_server_or_domain(client, report, &receipt, &sent.sender, address);
         let has_queue_id = receipt.queue_id.is_some_and(|id| report.contains(id));
         // A quoted Message-ID proves nothing, because replies and archives repeat it. Only our own id or the other server's queue
         // id counts.
@@ -192,7 +193,7 @@ impl Bounce {
         // Our id of the message identifies the bounce's writer only for submitted mail with one recipient. The sender of forwarded
         // mail knows that id too, from our SMTP reply.
         let is_only_witness = (sent.recipients.len() == 1 && sent.login.is_some())
-            || (has_queue_id && sent.count_with_queue_id(receipt.queue_id) == 1);
+            || (has_queue_id && sent.count_recipients_with_queue_id(receipt.queue_id) == 1);
         if !has_seen_message || !(is_from_server || is_only_witness) {
             tracing::info!(target: "angarium::queue", message = %self.id, about = %sent.id, %client, "a bounce is not proven, and changes no trail");
             return None;
@@ -201,7 +202,7 @@ impl Bounce {
         // The only recipient may be a public mailing list, whose readers must not be able to get its address suppressed.
         let is_trusted = is_from_server || !self.screening.is_checked;
         let reply = failure.reply_about(address);
-        let status = status_for_envelope(
+        let status = correct_status_if_sender_refused(
             failure.status(),
             &reply,
             &sent.sender.to_string(),
@@ -223,7 +224,7 @@ impl Bounce {
 
     /// Whether the bounce comes from the server that accepted the message, or SPF or DKIM verifies that it comes from that server's
     /// domain or the recipient's domain.
-    fn is_from_server(
+    fn is_from_accepting_server_or_domain(
         &self,
         client: IpAddr,
         report: &FailureReport,
@@ -243,7 +244,7 @@ impl Bounce {
         let server = site_of(receipt.host);
         let mut sites = vec![site_of(&recipient.domain().to_string())];
         sites.extend(
-            BOUNCE_DOMAINS
+            SMART_HOST_BOUNCE_DOMAINS
                 .iter()
                 .filter(|(host, _)| *host == server)
                 .map(|(_, other)| (*other).to_owned()),
@@ -292,11 +293,11 @@ impl SentMessage {
         }))
     }
 
-    fn count_with_queue_id(&self, queue_id: Option<&str>) -> usize {
+    fn count_recipients_with_queue_id(&self, queue_id: Option<&str>) -> usize {
         let receipts = self
             .steps
             .iter()
-            .filter_map(|(_, step)| AcceptingServer::of(step));
+            .filter_map(|(_, step)| AcceptingServer::from_delivery_step(step));
         receipts.filter(|receipt| receipt.queue_id == queue_id).count()
     }
 }
@@ -304,7 +305,7 @@ impl SentMessage {
 impl<'t> AcceptingServer<'t> {
     /// Parses a delivery step of the form `host [address] (…) replied: 250 …`. Returns `None` for other steps of the trail
     /// (delivery history).
-    fn of(step: &'t TrailStep) -> Option<Self> {
+    fn from_delivery_step(step: &'t TrailStep) -> Option<Self> {
         let TrailEvent::Settled(Settlement::Delivered { reply }) = &step.event else {
             return None;
         };

@@ -85,7 +85,7 @@ impl FailureReport {
         }
         Some(Self {
             failures,
-            ids: ids_in(&body),
+            ids: find_quoted_message_ids(&body),
             author,
             was_relayed: was_relayed(header),
             body,
@@ -296,7 +296,7 @@ fn parse_address(text: &str) -> Option<EmailAddress> {
 
 /// Finds our message ids in the body of a bounce. Only an id after the word "id" counts, so that a References field does not lead
 /// to an earlier message.
-fn ids_in(body: &str) -> Vec<MessageId> {
+fn find_quoted_message_ids(body: &str) -> Vec<MessageId> {
     let words = body
         .split(|it: char| !it.is_ascii_alphanumeric())
         .filter(|word| !word.is_empty());

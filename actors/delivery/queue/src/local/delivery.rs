@@ -74,7 +74,7 @@ const MAX_CRASHES_WITH_PARSING: u32 = 2;
 const MAX_CRASHES: u32 = 4;
 
 /// A message that is younger than this is read directly instead of on the thread pool, because the store still has it in memory.
-const IN_MEMORY_AGE: Duration = Duration::from_secs(10);
+const MAX_AGE_FOR_DIRECT_READ: Duration = Duration::from_secs(10);
 
 /// The actor messages that a local delivery actor handles.
 pub enum Msg {
@@ -165,7 +165,7 @@ impl Actor for LocalDelivery {
             } => state.deliver(ctx, recipient, spooled, crashes).await?,
             Msg::ProposeAgain => {
                 if let Some((attempt, command)) = state.refused.take() {
-                    state.record(ctx, attempt, command).await?;
+                    state.commit_attempt_result(ctx, attempt, command).await?;
                 }
             }
         }
@@ -280,23 +280,23 @@ impl State {
         spooled: Option<Arc<Spooled>>,
         deaths: u32,
     ) -> Result<(), ActorError> {
-        let Some(attempt) = self.begin(ctx, recipient, spooled, deaths).await? else {
-            self.done(recipient, true);
+        let Some(attempt) = self.prepare_attempt(ctx, recipient, spooled, deaths).await? else {
+            self.report_attempt_finished(recipient, true);
             return Ok(());
         };
 
         let Some(result) = self.attempt_unless_loading(&attempt).await else {
-            self.done(recipient, false);
+            self.report_attempt_finished(recipient, false);
             return Ok(());
         };
         let command = self.command_for_result(&attempt, result).await?;
-        self.read_ahead(&command).await?;
-        self.record(ctx, attempt, command).await
+        self.prefetch_account_counters(&command).await?;
+        self.commit_attempt_result(ctx, attempt, command).await
     }
 
     /// Prepares an attempt. The envelope comes from the queue's notification, or else from the spool. Returns `None` if the
     /// recipient has left the queue, is not due yet, or cannot be read.
-    async fn begin(
+    async fn prepare_attempt(
         &self,
         ctx: &Context<Msg>,
         recipient: DueRecipient,
@@ -311,7 +311,8 @@ impl State {
         let view = if let Some(spooled) = spooled {
             let view = spooled.view(recipient.number);
             let view = view.ok_or_else(|| ActorError::because("the message has no such recipient"))?;
-            let is_in_memory = spooled.blob.chunks == 1 && now.since(spooled.arrival.at) < IN_MEMORY_AGE;
+            let is_in_memory =
+                spooled.blob.chunks == 1 && now.since(spooled.arrival.at) < MAX_AGE_FOR_DIRECT_READ;
             if is_in_memory && deaths == 0 && !matches!(view.recipient.route, Route::Discard) {
                 // A read error is ignored here. The chunk is then read again on the thread pool, where the error is reported.
                 let tenant = self.args.tenant;
@@ -327,7 +328,7 @@ impl State {
             }
             view
         } else {
-            match recipient.read(node, self.args.tenant).await {
+            match recipient.read_queue_records(node, self.args.tenant).await {
                 Ok(Some(view)) if !must_wait(&view.message, &view.recipient, QueueTime::of(&node.clock)) => {
                     view
                 }
@@ -344,7 +345,7 @@ impl State {
             number: view.recipient.attempts.saturating_add(1),
             started,
             config: ctx.settings().shared_of(),
-            crashes: Crashes::of(ctx, recipient.message),
+            crashes: Crashes::caused_by(ctx, recipient.message),
             deaths,
             pauses: 0,
             text,
@@ -356,7 +357,7 @@ impl State {
 
     /// Builds the store command for one delivery attempt, without committing it. The futures of rare cases are boxed, so that they
     /// do not enlarge the future of every delivery.
-    async fn attempt(&self, attempt: &DeliveryAttempt) -> AttemptResult {
+    async fn build_delivery_command(&self, attempt: &DeliveryAttempt) -> AttemptResult {
         let args = &self.args;
         let message = &attempt.spool.message;
 
@@ -370,7 +371,7 @@ impl State {
             return Ok(self.build_settle_command(attempt, hold?, None));
         }
         if attempt.crashes.count >= MAX_CRASHES {
-            return Ok(self.build_settle_command(attempt, attempt.crashes.hold(), None));
+            return Ok(self.build_settle_command(attempt, attempt.crashes.build_hold_result(), None));
         }
 
         if late_bounce::has_bounce_envelope(message)
@@ -390,7 +391,7 @@ impl State {
         }
 
         match &attempt.spool.recipient.route {
-            Route::Local(account) => self.append(attempt, *account).await,
+            Route::Local(account) => self.build_mailbox_command(attempt, *account).await,
             Route::Discard => Ok(self.build_settle_command(attempt, discarded_by_route(), None)),
             Route::Tenant(_) => Box::pin(self.copy_to_tenant(attempt)).await,
             Route::List | Route::Members { .. } => Box::pin(self.deliver_to_list(attempt)).await,
@@ -402,7 +403,7 @@ impl State {
 
     /// Builds the command that stores the message for an account. Plain mail gets an `Append` to the INBOX; junk, invitations and
     /// mail for accounts with scripts go through `filter`.
-    async fn append(&self, attempt: &DeliveryAttempt, account: AccountId) -> AttemptResult {
+    async fn build_mailbox_command(&self, attempt: &DeliveryAttempt, account: AccountId) -> AttemptResult {
         let directory = self
             .args
             .directory
@@ -414,7 +415,7 @@ impl State {
         };
 
         // Collect the spam verdicts and the header fields that only this account's copy gets.
-        let mut findings = self.judge_for_account(attempt, account, owner).await?;
+        let mut findings = self.judge_spam_for_account(attempt, account, owner).await?;
         if directory
             .tenant_of_mask(&attempt.spool.recipient.address)
             .is_some()
@@ -442,16 +443,16 @@ impl State {
             || has_scripts
             || attempt.fetch_metadata().is_some();
         if needs_filter {
-            return Box::pin(self.filter(attempt, account, findings)).await;
+            return Box::pin(self.build_filtered_delivery(attempt, account, findings)).await;
         }
 
         let prefix = Bytes::from(prefix);
         let scanned = self
-            .scan(attempt, &prefix, findings.private_fields.len(), 0)
+            .parse_for_recipient(attempt, &prefix, findings.private_fields.len(), 0)
             .await?;
         // An invitation may change the account's calendar, which only `filter` can do.
         if scanned.may_have_calendar {
-            return Box::pin(self.filter(attempt, account, findings)).await;
+            return Box::pin(self.build_filtered_delivery(attempt, account, findings)).await;
         }
 
         let flags = Box::pin(self.category_flags(attempt, account, &findings.private_fields)).await;
@@ -486,7 +487,7 @@ impl State {
     }
 
     /// Reads one chunk of the message's text, from memory if the attempt has the text there.
-    async fn chunk(&self, attempt: &DeliveryAttempt, number: u32) -> AttemptResult<Bytes> {
+    async fn read_message_chunk(&self, attempt: &DeliveryAttempt, number: u32) -> AttemptResult<Bytes> {
         if let Some(text) = &attempt.text {
             return Ok(text.clone());
         }
@@ -512,7 +513,7 @@ impl State {
         trace.compose()
     }
 
-    fn done(&self, recipient: DueRecipient, is_recorded: bool) {
+    fn report_attempt_finished(&self, recipient: DueRecipient, is_recorded: bool) {
         self.tell_queue(local::Msg::Done {
             worker: self.args.worker,
             recipient,

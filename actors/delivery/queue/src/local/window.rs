@@ -65,7 +65,7 @@ impl ActiveWindow {
 
     /// Marks a newly started delivery actor as idle. If its predecessor died during an attempt, returns that attempt's recipient.
     /// The recipient goes to the back of the queue, so that a message that crashes deliveries does not delay other mail.
-    pub(super) fn ready(&mut self, worker: u32) -> Option<DueRecipient> {
+    pub(super) fn mark_worker_ready(&mut self, worker: u32) -> Option<DueRecipient> {
         let interrupted = self.assigned.remove(&worker);
         if let Some(recipient) = interrupted {
             *self.crashes.entry(recipient.message).or_default() += 1;
@@ -79,7 +79,7 @@ impl ActiveWindow {
 
     /// Removes a recipient whose attempt has finished, and marks its delivery actor as idle. Returns `false` if the recipient was
     /// not assigned to that actor.
-    pub(super) fn done(&mut self, worker: u32, recipient: DueRecipient) -> bool {
+    pub(super) fn finish_assignment(&mut self, worker: u32, recipient: DueRecipient) -> bool {
         if self.assigned.get(&worker) != Some(&recipient) {
             return false;
         }
@@ -92,7 +92,7 @@ impl ActiveWindow {
     }
 
     /// Takes an idle delivery actor out of service, so that it gets no more recipients. Returns `false` if the actor is not idle.
-    pub(super) fn retire(&mut self, worker: u32) -> bool {
+    pub(super) fn retire_idle_worker(&mut self, worker: u32) -> bool {
         let Some(index) = self.free.iter().position(|free| *free == worker) else {
             return false;
         };
@@ -118,7 +118,7 @@ impl ActiveWindow {
     }
 
     /// Assigns the longest-waiting recipient to an idle delivery actor, if both exist.
-    pub(super) fn assign(&mut self) -> Option<Assignment> {
+    pub(super) fn assign_next_recipient(&mut self) -> Option<Assignment> {
         let worker = *self.free.last()?;
         let recipient = self.waiting.pop_front()?;
         let spooled = self.recipients.get(&recipient)?.clone();
@@ -136,7 +136,7 @@ impl ActiveWindow {
 
     /// Returns whether a recipient was turned away because the in-memory set of recipients was full since the last call, and resets
     /// that flag.
-    pub(super) fn take_overflow(&mut self) -> bool {
+    pub(super) fn take_overflow_flag(&mut self) -> bool {
         std::mem::take(&mut self.has_overflowed)
     }
 
@@ -147,7 +147,7 @@ impl ActiveWindow {
 
     /// Whether the in-memory set of recipients is at most half full, so that reading more due recipients from the store is
     /// worthwhile.
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn is_at_most_half_full(&self) -> bool {
         self.recipients.len() <= self.limit / 2
     }
 
@@ -157,12 +157,12 @@ impl ActiveWindow {
     }
 
     /// The number of recipients that wait for a delivery actor.
-    pub(super) fn waiting(&self) -> usize {
+    pub(super) fn waiting_count(&self) -> usize {
         self.waiting.len()
     }
 
     /// The number of recipients that are being delivered.
-    pub(super) fn assigned(&self) -> usize {
+    pub(super) fn assigned_count(&self) -> usize {
         self.assigned.len()
     }
 }
@@ -183,22 +183,24 @@ mod tests {
 
     /// The next assignment: worker, recipient and crashes.
     fn assign(window: &mut ActiveWindow) -> Option<(u32, DueRecipient, u32)> {
-        window.assign().map(|it| (it.worker, it.recipient, it.crashes))
+        window
+            .assign_next_recipient()
+            .map(|it| (it.worker, it.recipient, it.crashes))
     }
 
     #[test]
     fn a_recipient_is_assigned_once_at_a_time() {
         let (mut window, one) = (ActiveWindow::new(10), recipient(1));
-        window.ready(1);
-        window.ready(2);
+        window.mark_worker_ready(1);
+        window.mark_worker_ready(2);
         window.add(one, None);
         window.add(one, None);
-        assert!(!window.done(2, one), "it was not assigned");
+        assert!(!window.finish_assignment(2, one), "it was not assigned");
         assert_eq!(assign(&mut window), Some((2, one, 0)));
         window.add(one, None);
         assert_eq!(assign(&mut window), None);
-        assert!(!window.done(1, one) && !window.done(2, recipient(2)));
-        assert!(window.done(2, one));
+        assert!(!window.finish_assignment(1, one) && !window.finish_assignment(2, recipient(2)));
+        assert!(window.finish_assignment(2, one));
         window.add(one, None);
         assert_eq!(assign(&mut window), Some((2, one, 0)));
     }
@@ -206,17 +208,17 @@ mod tests {
     #[test]
     fn a_message_that_crashes_deliveries_waits_behind_the_others() {
         let (mut window, one, two) = (ActiveWindow::new(10), recipient(1), recipient(2));
-        window.ready(1);
+        window.mark_worker_ready(1);
         window.add(one, None);
         window.add(two, None);
         assert_eq!(assign(&mut window), Some((1, one, 0)));
-        assert_eq!(window.ready(1), Some(one));
+        assert_eq!(window.mark_worker_ready(1), Some(one));
         assert_eq!(assign(&mut window), Some((1, two, 0)));
-        assert!(window.done(1, two));
+        assert!(window.finish_assignment(1, two));
         assert_eq!(assign(&mut window), Some((1, one, 1)));
-        assert_eq!(window.ready(1), Some(one));
+        assert_eq!(window.mark_worker_ready(1), Some(one));
         assert_eq!(assign(&mut window), Some((1, one, 2)));
-        assert!(window.done(1, one));
+        assert!(window.finish_assignment(1, one));
         window.add(one, None);
         assert_eq!(assign(&mut window), Some((1, one, 0)));
     }
@@ -224,43 +226,43 @@ mod tests {
     #[test]
     fn a_retired_worker_gets_no_more_recipients() {
         let (mut window, one, two) = (ActiveWindow::new(10), recipient(1), recipient(2));
-        window.ready(1);
-        window.ready(2);
+        window.mark_worker_ready(1);
+        window.mark_worker_ready(2);
         window.add(one, None);
         window.add(two, None);
         assert_eq!(assign(&mut window), Some((2, one, 0)));
-        assert!(window.retire(1) && !window.retire(1));
-        assert!(!window.retire(2), "it is busy");
+        assert!(window.retire_idle_worker(1) && !window.retire_idle_worker(1));
+        assert!(!window.retire_idle_worker(2), "it is busy");
         assert_eq!(assign(&mut window), None);
-        assert!(window.done(2, one));
+        assert!(window.finish_assignment(2, one));
         assert_eq!(assign(&mut window), Some((2, two, 0)));
     }
 
     #[test]
     fn only_waiting_recipients_are_left_to_another_node() {
         let mut window = ActiveWindow::new(10);
-        window.ready(1);
+        window.mark_worker_ready(1);
         for message in 1..=3 {
             window.add(recipient(message), None);
         }
         assert_eq!(assign(&mut window), Some((1, recipient(1), 0)));
 
         window.retain_waiting(|message| message == recipient(3).message);
-        assert!(window.done(1, recipient(1)));
+        assert!(window.finish_assignment(1, recipient(1)));
         assert_eq!(assign(&mut window), Some((1, recipient(3), 0)));
-        assert!(window.done(1, recipient(3)) && window.is_empty());
+        assert!(window.finish_assignment(1, recipient(3)) && window.is_empty());
     }
 
     #[test]
     fn a_full_window_reports_an_overflow_once() {
         let mut window = ActiveWindow::new(2);
-        window.ready(1);
+        window.mark_worker_ready(1);
         for message in 1..=3 {
             window.add(recipient(message), None);
         }
-        assert!(!window.has_room() && window.take_overflow());
-        assert!(!window.take_overflow());
+        assert!(!window.is_at_most_half_full() && window.take_overflow_flag());
+        assert!(!window.take_overflow_flag());
         let (worker, recipient, _) = assign(&mut window).unwrap();
-        assert!(window.done(worker, recipient) && window.has_room());
+        assert!(window.finish_assignment(worker, recipient) && window.is_at_most_half_full());
     }
 }

@@ -21,7 +21,7 @@ use store::{
 };
 
 use super::saved_refusals::{SavedRefusals, is_current, read_current};
-use crate::{attempt::truncate_for_record, replies::RefusalCause, schedule::is_waiting};
+use crate::{attempt::truncate_for_record, replies::RefusalCause, schedule::is_wait_running};
 
 /// The key prefix of saved authentication refusals. The rest of each key is `SITE CAUSE SUBJECT`.
 const STORE_KEY_PREFIX: &str = "unauthenticated/";
@@ -31,7 +31,7 @@ const RECENT_REFUSAL_PERIOD: Duration = Duration::from_hours(1);
 
 /// A receiving site that is not a large provider can raise alerts for at most this many of our domains, and this many of our IP
 /// addresses.
-const MAX_SUBJECTS_OF_SMALL_SITE: usize = 2;
+const MAX_REFUSED_SENDERS_PER_SMALL_PROVIDER: usize = 2;
 
 /// The domain suffixes of the mail servers of large providers. Outlook.com must come first, because its servers are in the same
 /// domain as those of Microsoft 365, and it has stricter rules for senders.
@@ -48,7 +48,7 @@ const LARGE_PROVIDER_DOMAINS: [&str; 9] = [
 ];
 
 /// The word that stands for each refusal cause in the keys of saved refusals. These words are part of the stored format.
-const CAUSES: [(RefusalCause, &str); 6] = [
+const STORED_CAUSE_NAMES: [(RefusalCause, &str); 6] = [
     (RefusalCause::Spf, "spf"),
     (RefusalCause::Dkim, "dkim"),
     (RefusalCause::SpfAndDkim, "spf+dkim"),
@@ -79,16 +79,16 @@ pub struct AuthenticationRefusal {
 pub fn current_refusals(view: &View, now: Timestamp) -> Result<Vec<AuthenticationRefusal>, StoreError> {
     let saved = read_current(view, STORE_KEY_PREFIX, now)?.into_iter();
     Ok(saved
-        .filter_map(|(name, record)| AuthenticationRefusal::read(&name, record))
+        .filter_map(|(name, record)| AuthenticationRefusal::from_saved_record(&name, record))
         .collect())
 }
 
 impl AuthenticationRefusal {
     /// Parses a saved refusal. Returns `None` if a newer release saved it with a cause that this release does not know.
-    fn read(name: &str, record: SiteLimit) -> Option<Self> {
+    fn from_saved_record(name: &str, record: SiteLimit) -> Option<Self> {
         let (site, rest) = name.split_once(' ')?;
         let (word, subject) = rest.split_once(' ')?;
-        let (cause, _) = CAUSES.into_iter().find(|(_, known)| *known == word)?;
+        let (cause, _) = STORED_CAUSE_NAMES.into_iter().find(|(_, known)| *known == word)?;
         Some(Self {
             site: site.to_owned(),
             subject: subject.to_owned(),
@@ -170,10 +170,10 @@ impl AuthenticationRefusals {
     }
 
     /// All recorded refusals by the receiving site to which `host` belongs, including expired refusals.
-    pub(super) fn of_site(&self, host: &str) -> Vec<AuthenticationRefusal> {
+    pub(super) fn refusals_by_provider_of(&self, host: &str) -> Vec<AuthenticationRefusal> {
         let saved = self.0.starting_with(&format!("{} ", site_name(host))).into_iter();
         saved
-            .filter_map(|(name, record)| AuthenticationRefusal::read(&name, record))
+            .filter_map(|(name, record)| AuthenticationRefusal::from_saved_record(&name, record))
             .collect()
     }
 
@@ -187,11 +187,11 @@ impl AuthenticationRefusals {
         now: Timestamp,
     ) -> bool {
         let record = self.0.get(&record_name(&site_name(host), cause, subject));
-        record.is_some_and(|record| is_waiting(record.since, record.until, now))
+        record.is_some_and(|record| is_wait_running(record.since, record.until, now))
     }
 
     /// Records a refusal, and returns whether it was saved. A repetition within [`RECENT_REFUSAL_PERIOD`] is not saved, and neither
-    /// is a refusal by a small site that has already refused [`MAX_SUBJECTS_OF_SMALL_SITE`] of our domains or addresses.
+    /// is a refusal by a small site that has already refused [`MAX_REFUSED_SENDERS_PER_SMALL_PROVIDER`] of our domains or addresses.
     pub(super) async fn record_refusal(
         &self,
         node: &Node,
@@ -223,7 +223,7 @@ impl AuthenticationRefusals {
     }
 
     /// Deletes a refusal, because its receiving site has now accepted mail of the same domain or from the same IP address.
-    pub(super) async fn end(&self, node: &Node, refusal: &AuthenticationRefusal) {
+    pub(super) async fn delete_refusal(&self, node: &Node, refusal: &AuthenticationRefusal) {
         let AuthenticationRefusal { site, subject, .. } = refusal;
         if self
             .0
@@ -234,7 +234,7 @@ impl AuthenticationRefusals {
         }
     }
 
-    /// Whether a receiving site may still raise an alert for this domain or IP address, given [`MAX_SUBJECTS_OF_SMALL_SITE`].
+    /// Whether a receiving site may still raise an alert for this domain or IP address, given [`MAX_REFUSED_SENDERS_PER_SMALL_PROVIDER`].
     fn may_raise_alert(&self, site: &str, cause: RefusalCause, subject: &str, now: Timestamp) -> bool {
         if LARGE_PROVIDER_DOMAINS.contains(&site) {
             return true;
@@ -244,14 +244,14 @@ impl AuthenticationRefusals {
         let mut other_subjects = BTreeSet::new();
         for (name, record) in self.0.starting_with(&format!("{site} ")) {
             if is_current(&record, now)
-                && let Some(refusal) = AuthenticationRefusal::read(&name, record)
+                && let Some(refusal) = AuthenticationRefusal::from_saved_record(&name, record)
                 && refusal.is_about_address() == is_about_address
                 && refusal.subject != subject
             {
                 other_subjects.insert(refusal.subject);
             }
         }
-        other_subjects.len() < MAX_SUBJECTS_OF_SMALL_SITE
+        other_subjects.len() < MAX_REFUSED_SENDERS_PER_SMALL_PROVIDER
     }
 }
 
@@ -274,7 +274,7 @@ fn site_name(host: &str) -> String {
 }
 
 fn record_name(site: &str, cause: RefusalCause, subject: &str) -> String {
-    let word = CAUSES.iter().find(|(known, _)| *known == cause);
+    let word = STORED_CAUSE_NAMES.iter().find(|(known, _)| *known == cause);
     let word = word
         .map(|(_, word)| *word)
         .expect_or_default("each cause has a word");

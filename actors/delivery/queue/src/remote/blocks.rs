@@ -31,7 +31,7 @@ use super::{
 pub use crate::replies::block_texts::Blocker;
 use crate::{
     attempt::truncate_for_record,
-    schedule::{is_waiting, retry_wait},
+    schedule::{is_wait_running, retry_wait},
 };
 
 /// The key prefix of saved IP blocks. The rest of each key is the name of the blocking site.
@@ -67,10 +67,10 @@ impl Blocks {
 
     /// Whether the server `host` is assumed to still block our IP address, so that no direct attempt is due yet.
     pub(super) fn is_blocked_by(&self, target: &Target, host: &str, now: Timestamp) -> bool {
-        let site = site_name(target, host);
+        let site = block_record_name(target, host);
         self.0
             .get(&site)
-            .is_some_and(|block| is_waiting(block.since, block.until, now))
+            .is_some_and(|block| is_wait_running(block.since, block.until, now))
     }
 
     /// Records that the server `host` has refused our IP address, and sets the time of the next direct attempt.
@@ -87,7 +87,7 @@ impl Blocks {
             return;
         }
 
-        let site = site_name(target, host);
+        let site = block_record_name(target, host);
         let failures = self
             .0
             .get(&site)
@@ -119,10 +119,10 @@ impl Blocks {
         }
 
         let now = node.clock.timestamp();
-        let site = site_name(target, host);
+        let site = block_record_name(target, host);
         let last = self.0.get(&site);
         if let Some(last) = &last
-            && is_waiting(last.since, last.until.max(last.since + MIN_SAVE_INTERVAL), now)
+            && is_wait_running(last.since, last.until.max(last.since + MIN_SAVE_INTERVAL), now)
         {
             return;
         }
@@ -144,7 +144,7 @@ impl Blocks {
             return;
         }
 
-        let site = site_name(target, host);
+        let site = block_record_name(target, host);
         if self.0.remove(node, &site).await {
             tracing::info!(target: "angarium::outbound", site, "a site no longer blocks this server");
         }
@@ -153,7 +153,7 @@ impl Blocks {
 
 /// The name under which a block is saved: the group of servers that share a blocklist, and our source address. The name comes from
 /// the server that actually replied, so that no domain can speak for a provider by naming it in its MX records.
-fn site_name(target: &Target, host: &str) -> String {
+fn block_record_name(target: &Target, host: &str) -> String {
     let host = host.to_ascii_lowercase();
     let domain = site_of(&host);
     let site = match (&target.server, host.split_once('.')) {

@@ -109,7 +109,7 @@ pub(super) struct ConnectionSecurity {
 pub(super) type Envelope = (Mail, Vec<(EmailAddress, RecipientOptions)>);
 
 /// Maps the required TLS level to the SMTP client's use of STARTTLS.
-const fn start_tls(required: TlsRequired) -> StartTls {
+const fn starttls_policy(required: TlsRequired) -> StartTls {
     match required {
         TlsRequired::None => StartTls::Never,
         TlsRequired::Optional => StartTls::IfOffered,
@@ -127,9 +127,9 @@ impl Connection {
         mechanism: Option<&'static str>,
         clock: Clock,
     ) -> Result<Self, Unreachable> {
-        let client = target.session(connector).await?;
+        let client = target.build_client_settings(connector).await?;
         let tls = target.tls_client(connector)?;
-        let mechanism = target.mechanism().or(mechanism);
+        let mechanism = target.configured_sasl_mechanism().or(mechanism);
 
         let mut kind = None;
         while let Some(found) = attempt.next().await {
@@ -137,7 +137,7 @@ impl Connection {
             let key = ConnectionKey::new(target, &found.host, &found.tls);
             let connect = |stream, level| {
                 let mut settings = client.clone();
-                settings.start_tls = start_tls(level);
+                settings.start_tls = starttls_policy(level);
                 let peer = (found.host.to_str().into_owned(), found.address.ip());
                 Self::greet(&tls, settings, mechanism, stream, key.clone(), peer, clock)
             };
@@ -182,7 +182,7 @@ impl Connection {
                 }
             }
         }
-        Err(Unreachable::all_failed(kind, &attempt.failures))
+        Err(Unreachable::all_servers_failed(kind, &attempt.failures))
     }
 
     /// Begins an SMTP session on a connected socket: greeting, EHLO, TLS and login, as the settings require.
@@ -279,15 +279,15 @@ impl Connection {
         self.failure.as_deref().unwrap_or("the connection was closed")
     }
 
-    /// Begins a transaction with the MAIL and RCPT commands of a message. The caller must then call [`Connection::complete`].
-    pub(super) fn begin(&mut self, (mail, recipients): &Envelope) {
+    /// Begins a transaction with the MAIL and RCPT commands of a message. The caller must then call [`Connection::complete_transaction`].
+    pub(super) fn begin_transaction(&mut self, (mail, recipients): &Envelope) {
         self.has_begun = true;
         self.client.send(mail, recipients, self.clock.tick());
     }
 
     /// Completes the transaction that has begun, and pipelines the envelope of the `next` message if the server allows that (RFC
     /// 2920). Returns one result for each of the `count` recipients, in envelope order.
-    pub(super) async fn complete(
+    pub(super) async fn complete_transaction(
         &mut self,
         count: usize,
         text: &MessageText<'_>,
@@ -384,8 +384,12 @@ impl Connection {
     }
 
     /// Sends a small message from memory to one recipient, and then ends the session.
-    pub(super) async fn send_last(mut self, envelope: &Envelope, text: &[u8]) -> Result<(), String> {
-        self.begin(envelope);
+    pub(super) async fn send_message_and_quit(
+        mut self,
+        envelope: &Envelope,
+        text: &[u8],
+    ) -> Result<(), String> {
+        self.begin_transaction(envelope);
         let failure = loop {
             match self.next_event().await {
                 ClientEvent::SendText => {

@@ -76,7 +76,7 @@ const REREAD_AFTER: Duration = Duration::from_secs(1);
 
 /// How long a shutdown waits for the response to a webhook request. Webhook events may arrive twice, so the next process simply
 /// repeats the request.
-const WEBHOOK_GRACE: Duration = Duration::from_secs(1);
+const WEBHOOK_SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
 /// A task that delivers a batch of messages to one domain, one after the other.
 pub(super) struct Delivery {
@@ -187,19 +187,21 @@ impl Delivery {
     ) -> Result<DeliverySummary, ActorError> {
         // An earlier run of this queue may have sent some of the messages before it died. Wait for those results, or the messages
         // would be sent twice.
-        self.pool.uncommitted().wait_for(&messages).await;
+        self.pool.uncommitted_results().wait_for(&messages).await;
 
         let needs_servers =
             self.pause.is_none() && webhook_of(&self.domain).is_none() && !is_provider_queue(&self.domain);
         let servers = if needs_servers {
-            self.pool.mail_servers(&self.config, &self.domain).await
+            self.pool
+                .look_up_primary_mx_hosts(&self.config, &self.domain)
+                .await
         } else {
             Ok(Vec::new())
         };
 
         let count = messages.len();
         let permit = self.node.send_permit().await;
-        let (mut mails, pause) = self.read(messages).await?;
+        let (mut mails, pause) = self.read_due_messages(messages).await?;
         let mut read_at = Instant::now();
         // Messages that were not returned may have been unreadable, so the queue must look at them again later.
         let is_unsettled = mails.len() < count;
@@ -242,14 +244,14 @@ impl Delivery {
             if !is_fresh && !has_begun {
                 mails.push_front(mail);
                 let rest = mails.iter().map(|mail| mail.id).collect();
-                (mails, _) = self.read(rest).await?;
+                (mails, _) = self.read_due_messages(rest).await?;
                 read_at = Instant::now();
                 continue;
             }
 
             // Pipeline the next envelope only if the next message was read recently, because it may have changed since.
             let next = mails.front().filter(|next| is_fresh && self.may_pipeline(next));
-            let attempted = catching(pin!(self.attempt(&mail, next, &mut progress))).await;
+            let attempted = catching(pin!(self.attempt_message(&mail, next, &mut progress))).await;
             match attempted {
                 Ok(AttemptEnd::Proposed(proposed)) => tried.push((mail, proposed)),
                 Ok(AttemptEnd::Connected) => {
@@ -274,7 +276,12 @@ impl Delivery {
                 }
             }
 
-            if progress.summary.is_paused || progress.lease.as_ref().is_some_and(Lease::must_give_way) {
+            if progress.summary.is_paused
+                || progress
+                    .lease
+                    .as_ref()
+                    .is_some_and(Lease::must_yield_to_submitted_mail)
+            {
                 break;
             }
         }
@@ -336,7 +343,7 @@ impl Delivery {
     ///
     /// The first case that applies decides: a hold (for crashes or forwarded junk), a webhook, stopped scheduled mail, a paused
     /// domain, a connected (external) account's provider, and otherwise the message's route.
-    async fn attempt(
+    async fn attempt_message(
         &self,
         mail: &DueMail,
         next: Option<&DueMail>,
@@ -348,7 +355,7 @@ impl Delivery {
             matches!(mail.recipients.first(), Some((_, first)) if matches!(first.route, Route::Archive(_)));
 
         let outcomes = if let Some(crashes) = crashes.filter(|it| it.count >= MAX_CRASHES) {
-            mail.same_outcome_for_all(Ok(crashes.hold()))
+            mail.same_outcome_for_all(Ok(crashes.build_hold_result()))
         } else if let Some(holds) = self.hold_junk(mail) {
             holds
         } else if let Some(id) = webhook_of(&self.domain) {
@@ -357,7 +364,7 @@ impl Delivery {
             }
             tokio::select! {
                 outcomes = Box::pin(self.call_webhook(id, mail)) => outcomes,
-                () = self.wait_past_shutdown(WEBHOOK_GRACE) => return AttemptEnd::Stopped,
+                () = self.wait_past_shutdown(WEBHOOK_SHUTDOWN_GRACE) => return AttemptEnd::Stopped,
             }
         } else if !is_for_archive
             && let Some(hold) =
@@ -386,10 +393,12 @@ impl Delivery {
             }
 
             match self.next_hop(mail, progress) {
-                Ok(NextHop::Server(target)) => match self.deliver(mail, next, &target, progress).await {
-                    Ok(outcomes) => outcomes,
-                    Err(attempted) => return attempted,
-                },
+                Ok(NextHop::Server(target)) => {
+                    match self.send_or_connect(mail, next, &target, progress).await {
+                        Ok(outcomes) => outcomes,
+                        Err(attempted) => return attempted,
+                    }
+                }
                 Ok(NextHop::Maildir(_)) if !progress.permit.confirm().await => return AttemptEnd::Stopped,
                 Ok(NextHop::Maildir(template)) => Box::pin(self.write_maildirs(mail, template)).await,
                 Ok(NextHop::Discard) => mail.same_outcome_for_all(Ok(discarded_by_route())),
@@ -400,7 +409,7 @@ impl Delivery {
         let lease = progress.lease.as_ref();
         let lacks_dsn = lease.is_some_and(|lease| !lease.connection.extensions().dsn);
         let proposed = self
-            .record(mail, outcomes, lacks_dsn, progress.held_until.take())
+            .submit_outcomes(mail, outcomes, lacks_dsn, progress.held_until.take())
             .await;
         QUEUE_ATTEMPTS_TIME.took(started.elapsed());
         AttemptEnd::Proposed(proposed)
@@ -423,12 +432,12 @@ impl Delivery {
             signatures: &mail.message.signatures,
         };
 
-        let route = routing::choose(&self.config, facts, &progress.servers)?;
+        let route = routing::choose_configured_route(&self.config, facts, &progress.servers)?;
         let hop = self.pool.next_hop(&self.config, route, facts)?;
         if !mail.may_use_fallback {
             return Ok(hop);
         }
-        self.pool.avoid_block(
+        self.pool.use_fallback_if_blocked(
             hop,
             &self.config,
             route,

@@ -63,12 +63,12 @@ pub async fn send_directly(
         signatures: b"",
         message: id,
     };
-    let servers = pool.mail_servers(config, facts.domain).await;
-    let route = super::routing::choose(config, facts, &servers).map_err(failed)?;
+    let servers = pool.look_up_primary_mx_hosts(config, facts.domain).await;
+    let route = super::routing::choose_configured_route(config, facts, &servers).map_err(failed)?;
     let hop = NextHop::find(config, route, facts, &|_| false).map_err(failed)?;
     // Use the fallback route if our IP address is blocked, because the alert about a block must not be stopped by that block.
     let NextHop::Server(target) = pool
-        .avoid_block(hop, config, route, facts, &servers, false)
+        .use_fallback_if_blocked(hop, config, route, facts, &servers, false)
         .map_err(failed)?
     else {
         return Err(Problem::failed(format!("the route of {to} leads to no server")));
@@ -86,7 +86,7 @@ pub async fn send_directly(
     }
 
     let connector = pool.mail_connector(config).map_err(failed)?;
-    let settings = target.attempt(config, false);
+    let settings = target.attempt_settings(config, false);
     let attempt = connector.attempt(&target.server, &settings, now).await;
     let mut attempt = attempt.map_err(|error| failed(error.into()))?;
     pool.avoid_missing_reverse_name(&connector, &target, &mut attempt, now)
@@ -96,7 +96,7 @@ pub async fn send_directly(
     let envelope = (mail, vec![(to.clone(), Default::default())]);
     connection
         .map_err(failed)?
-        .send_last(&envelope, &text)
+        .send_message_and_quit(&envelope, &text)
         .await
         .map_err(Problem::failed)
 }

@@ -60,7 +60,7 @@ impl WaitingMessages {
     }
 
     /// Whether the lane may start another delivery: messages are waiting, and no delivery is still connecting.
-    pub(super) fn is_ready(&self) -> bool {
+    pub(super) fn may_start_delivery(&self) -> bool {
         !self.is_empty() && !self.connecting.get()
     }
 
@@ -78,7 +78,7 @@ impl WaitingMessages {
 
     /// Removes up to `most` messages for one delivery. It takes only a quarter of the lane, so that further deliveries can use more
     /// connections in parallel.
-    pub(super) fn take(&mut self, most: usize) -> Vec<MessageId> {
+    pub(super) fn take_delivery_batch(&mut self, most: usize) -> Vec<MessageId> {
         let count = self.len().div_ceil(4).min(most);
         let messages: Vec<_> = self.order.drain(..count).collect();
         for message in &messages {

@@ -40,12 +40,12 @@ use super::{
 const MAX_MESSAGES_PER_CONNECTION: u32 = 50;
 /// How many receiving sites the pool keeps in memory. Beyond this number, sites without connections are evicted, and their limits
 /// are learned again.
-const MAX_SITES: usize = 16_384;
+const MAX_CACHED_SITES: usize = 16_384;
 /// How many queues can be registered to be woken when a receiving site's pause ends early.
-const MAX_WAITERS: usize = 16_384;
+const MAX_WAITING_QUEUES: usize = 16_384;
 /// A failed connection attempt that took at least this long shows that the receiving site does not answer. A refused connection
 /// fails faster.
-const SILENCE_THRESHOLD: Duration = Duration::from_secs(10);
+const UNRESPONSIVE_CONNECT_TIME: Duration = Duration::from_secs(10);
 
 /// The pool of connections to other mail servers. Clones share the same pool.
 #[derive(Clone)]
@@ -106,7 +106,7 @@ impl ConnectionPool {
             uncommitted: UncommittedResults::default(),
             blocks: Blocks::default(),
             partial_pauses: SavedRefusals::new("paused/"),
-            waiters: SavedRefusals::with_capacity("waiting/", MAX_WAITERS),
+            waiters: SavedRefusals::with_capacity("waiting/", MAX_WAITING_QUEUES),
             review: Notify::new(),
             authentication: AuthenticationRefusals::default(),
             checked_sources: CheckedSources::default(),
@@ -124,7 +124,7 @@ impl ConnectionPool {
     }
 
     /// The delivery results that the store has not committed yet. The pool holds them because it outlives the queues.
-    pub(super) fn uncommitted(&self) -> &UncommittedResults {
+    pub(super) fn uncommitted_results(&self) -> &UncommittedResults {
         &self.0.uncommitted
     }
 
@@ -143,7 +143,7 @@ impl ConnectionPool {
     ) -> Result<Option<Lease>, Unreachable> {
         let clock = self.0.node.clock;
         let connector = self.mail_connector(config)?;
-        let settings = target.attempt(config, is_last);
+        let settings = target.attempt_settings(config, is_last);
         let mut attempt = connector
             .attempt(&target.server, &settings, clock.steady())
             .await?;
@@ -158,7 +158,9 @@ impl ConnectionPool {
         // Each of our source addresses has its own limits at a receiving site, so the address is part of the site's name.
         let source = target.source.addresses.first();
         let source = source.map(|source| format!(" from {source}"));
-        let site = self.site(attempt.site() + &source.unwrap_or_default()).await;
+        let site = self
+            .get_or_load_site(attempt.site() + &source.unwrap_or_default())
+            .await;
 
         if let Some(retried_at) = origin.retried_at {
             self.end_pauses(&site, origin, retried_at).await;
@@ -184,13 +186,13 @@ impl ConnectionPool {
         };
         if avoided.is_none()
             && let Some((host, tls)) = attempt.best().await
-            && let Some(connection) = site.take_idle(&ConnectionKey::new(target, host, tls))
+            && let Some(connection) = site.take_idle_connection(&ConnectionKey::new(target, host, tls))
         {
             return Ok(Some(lease(connection)));
         }
 
         // Close an idle connection to the receiving site if the new connection would otherwise exceed the site's limit.
-        if let Some(other) = site.take_surplus() {
+        if let Some(other) = site.take_surplus_connection() {
             other.quit().await;
         }
         match self.open(&connector, attempt, target).await {
@@ -198,10 +200,12 @@ impl ConnectionPool {
             Err(unreachable) if avoided.is_some() => Err(unreachable),
             Ok(connection) => Ok(Some(lease(connection))),
             Err(mut unreachable) => {
-                let is_silent = clock.tick() >= started + SILENCE_THRESHOLD;
+                let is_silent = clock.tick() >= started + UNRESPONSIVE_CONNECT_TIME;
                 if is_silent || unreachable.why.kind == ReasonKind::Throttled {
                     let why = unreachable.why.clone();
-                    let awaited = self.count_failure(&site, origin.widest_class(), begun, why).await;
+                    let awaited = self
+                        .count_failure(&site, origin.widest_pausable_class(), begun, why)
+                        .await;
                     unreachable.awaited = awaited.map(Box::new);
                 }
                 Err(unreachable)
@@ -233,16 +237,16 @@ impl ConnectionPool {
         opened
     }
 
-    pub(super) fn blocks(&self) -> &Blocks {
+    pub(super) fn ip_blocks(&self) -> &Blocks {
         &self.0.blocks
     }
 
-    pub(super) fn authentication(&self) -> &AuthenticationRefusals {
+    pub(super) fn authentication_refusals(&self) -> &AuthenticationRefusals {
         &self.0.authentication
     }
 
     /// Loads the saved state of IP warm-up, pauses, waiting queues, authentication refusals and blocks from the store.
-    async fn load(&self) -> Result<(), operation_schema::Problem> {
+    async fn load_saved_state(&self) -> Result<(), operation_schema::Problem> {
         self.0.warm_up.load(&self.0.node).await?;
         self.0.partial_pauses.load(&self.0.node).await?;
         self.0.waiters.load(&self.0.node).await?;
@@ -283,7 +287,7 @@ impl ConnectionPool {
             if let ServerChoice::Domain(_) = lease.target.server {
                 self.0
                     .warm_up
-                    .count(&self.0.node, &lease.target.source, warm_up)
+                    .count_sent_message(&self.0.node, &lease.target.source, warm_up)
                     .await;
             }
         }
@@ -294,7 +298,7 @@ impl ConnectionPool {
         self.0.sites.lock()
     }
 
-    async fn site(&self, name: String) -> Arc<Site> {
+    async fn get_or_load_site(&self, name: String) -> Arc<Site> {
         if let Some(site) = self.sites().get(&name) {
             return Arc::clone(site);
         }
@@ -303,16 +307,19 @@ impl ConnectionPool {
         // used.
         let site = Arc::new(Site::load(&self.0.node, name.clone()).await);
         let mut sites = self.sites();
-        if sites.len() >= MAX_SITES {
+        if sites.len() >= MAX_CACHED_SITES {
             sites.retain(|_, site| Arc::strong_count(site) > 1 || site.idle_connections() > 0);
         }
         Arc::clone(sites.entry(name).or_insert(site))
     }
 
     /// Removes and returns the idle connections that have not been used after `since`.
-    pub(super) fn take_unused(&self, since: Instant) -> Vec<Connection> {
+    pub(super) fn take_idle_connections(&self, since: Instant) -> Vec<Connection> {
         let sites: Vec<_> = self.sites().values().cloned().collect();
-        sites.iter().flat_map(|site| site.take_unused(since)).collect()
+        sites
+            .iter()
+            .flat_map(|site| site.take_idle_connections(since))
+            .collect()
     }
 }
 
@@ -334,7 +341,7 @@ impl Lease {
         if is_used_up(&connection) {
             return connection.quit().await;
         }
-        permit.site.keep_idle(*connection);
+        permit.site.keep_idle_connection(*connection);
     }
 
     /// Marks the connection as used up, so that it begins no further message.
@@ -349,11 +356,12 @@ impl Lease {
 
     /// Whether the connection may carry another message after the current message, so that the next envelope can be pipelined.
     pub(super) fn may_carry_next_message(&self) -> bool {
-        self.connection.messages + 1 < MAX_MESSAGES_PER_CONNECTION && !self.permit.holds_up_submissions()
+        self.connection.messages + 1 < MAX_MESSAGES_PER_CONNECTION
+            && !self.permit.is_delaying_submitted_mail()
     }
 
     /// Whether forwarded mail must now yield this connection to waiting submitted mail. A pipelined envelope is completed first.
-    pub(super) fn must_give_way(&self) -> bool {
-        !self.connection.has_begun && self.permit.holds_up_submissions()
+    pub(super) fn must_yield_to_submitted_mail(&self) -> bool {
+        !self.connection.has_begun && self.permit.is_delaying_submitted_mail()
     }
 }

@@ -105,7 +105,7 @@ impl<'p> Prober<'p> {
         domain: &DomainName,
     ) -> Result<Connection, Unreachable> {
         let target = self.target(route, domain)?;
-        let settings = target.attempt(self.config, false);
+        let settings = target.attempt_settings(self.config, false);
         let mut attempt = self
             .connector
             .attempt(&target.server, &settings, self.node.clock.steady())
@@ -127,7 +127,10 @@ impl<'p> Prober<'p> {
         let target = self
             .target(None, &self.config.server.hostname)
             .map_err(host_error)?;
-        let mut settings = target.session(&self.connector).await.map_err(host_error)?;
+        let mut settings = target
+            .build_client_settings(&self.connector)
+            .await
+            .map_err(host_error)?;
         settings.start_tls = StartTls::Required;
 
         let key = ConnectionKey::new(&target, &tls.name, tls);

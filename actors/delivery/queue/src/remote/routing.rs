@@ -24,7 +24,7 @@ pub(crate) type MailServers = Result<Vec<String>, Unreachable>;
 ///
 /// # Errors
 /// Fails if the route depends on MX records that could not be looked up.
-pub(crate) fn choose<'c>(
+pub(crate) fn choose_configured_route<'c>(
     config: &'c Config,
     facts: RouteFacts<'_>,
     servers: &MailServers,
@@ -52,7 +52,7 @@ pub(crate) fn return_path(message: &SpoolMessage, route: &Route) -> ReversePath 
 }
 
 /// Finds the sender address by which the route of a spooled message is chosen. Does blocking reads of the store.
-pub(crate) fn read_sender(
+pub(crate) fn read_routing_sender(
     view: &View,
     config: &Config,
     directory: &DirectorySnapshot,
@@ -75,7 +75,7 @@ pub(crate) fn read_sender(
             stored.ok().flatten().map(|account| account.address)
         }
         Some(login) => directory.address(login).cloned(),
-        None => sent_for(view, tenant, id).unwrap_or_else(|error| {
+        None => read_causing_account_address(view, tenant, id).unwrap_or_else(|error| {
             tracing::error!(target: "angarium::queue", message = %id, %error, "cannot read the sender");
             None
         }),
@@ -84,7 +84,11 @@ pub(crate) fn read_sender(
     sender(config, return_path, account, &message.signatures, alias)
 }
 
-fn sent_for(view: &View, tenant: TenantId, id: MessageId) -> Result<Option<EmailAddress>, ReadError> {
+fn read_causing_account_address(
+    view: &View,
+    tenant: TenantId,
+    id: MessageId,
+) -> Result<Option<EmailAddress>, ReadError> {
     let Some(TrailEvent::Accepted { arrival, .. }) =
         trail::accepted(view, tenant, id)?.map(|step| step.event)
     else {

@@ -18,7 +18,7 @@ use store::{
     view::View,
 };
 
-use crate::schedule::is_waiting;
+use crate::schedule::is_wait_running;
 
 /// A saved refusal expires when the receiving site has not repeated it for this long.
 const REFUSAL_LIFETIME: Duration = Duration::from_hours(3 * 24);
@@ -36,7 +36,7 @@ pub(super) struct SavedRefusals {
 
 /// Whether a refusal is recent enough to count. A refusal that was recorded while the clock was ahead does not count.
 pub(super) fn is_current(refusal: &SiteLimit, now: Timestamp) -> bool {
-    is_waiting(refusal.since, refusal.since + REFUSAL_LIFETIME, now)
+    is_wait_running(refusal.since, refusal.since + REFUSAL_LIFETIME, now)
 }
 
 /// Reads the unexpired refusals with this key prefix, each with its name. Does blocking reads of the store.
@@ -106,7 +106,7 @@ impl SavedRefusals {
         self.by_name.lock().insert(name.to_owned(), refusal.clone());
         self.save(node, name, Some(&refusal)).await;
 
-        if let Some(oldest) = self.take_excess() {
+        if let Some(oldest) = self.evict_oldest_if_over_capacity() {
             self.save(node, &oldest, None).await;
         }
     }
@@ -120,7 +120,7 @@ impl SavedRefusals {
         existed
     }
 
-    fn take_excess(&self) -> Option<String> {
+    fn evict_oldest_if_over_capacity(&self) -> Option<String> {
         let mut refusals = self.by_name.lock();
         if refusals.len() <= self.capacity {
             return None;

@@ -10,7 +10,7 @@ use supervision::Backoff;
 /// The connection limit for a receiving site about which nothing is known yet.
 const INITIAL_CONNECTIONS: u32 = 2;
 /// A receiving site's connection limit grows by one each time it has accepted this many messages.
-const MESSAGES_PER_INCREASE: u32 = 20;
+const MESSAGES_PER_ADDED_CONNECTION: u32 = 20;
 /// After this many consecutive failures, a site is paused with exponential backoff.
 const FAILURES_BEFORE_PAUSE: u32 = 3;
 const FIRST_PAUSE: Duration = Duration::from_secs(10 * 60);
@@ -19,12 +19,12 @@ const PAUSE_BACKOFF: Backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
 
 /// Spreads the retries after a receiving site's pause. A message that was deferred 100 seconds into the pause is due one second
 /// after the pause ends, so the messages keep their order.
-const RETRY_GAP_DIVISOR: u32 = 100;
+const RETRY_SPREAD_DIVISOR: u32 = 100;
 
 /// The retry time for mail that a pause defers now. Mail that has waited longer goes first, so that a few messages that are always
 /// refused cannot start every new pause before other mail has had its turn.
 pub(super) fn retry_time_after_pause(pause: &SiteLimit, now: Timestamp) -> Timestamp {
-    pause.until + now.since(pause.since) / RETRY_GAP_DIVISOR
+    pause.until + now.since(pause.since) / RETRY_SPREAD_DIVISOR
 }
 
 /// The adaptive connection limit and pause of a receiving site, or the pause of one class of its mail.
@@ -55,7 +55,7 @@ impl Shaping {
         self.limit.failures = 0;
         self.limit.until = self.limit.since;
         self.messages += 1;
-        let is_more = self.messages >= MESSAGES_PER_INCREASE && self.limit.connections < most;
+        let is_more = self.messages >= MESSAGES_PER_ADDED_CONNECTION && self.limit.connections < most;
         if is_more {
             self.limit.connections += 1;
             self.messages = 0;
@@ -95,7 +95,9 @@ impl Shaping {
 
     /// Ends the current pause if it began before an administrator's `queue retry`. Returns whether a pause was ended.
     pub(super) fn end_pause(&mut self, retried_at: Timestamp, now: Timestamp) -> bool {
-        let is_concerned = self.pause(now).is_some_and(|pause| pause.since <= retried_at);
+        let is_concerned = self
+            .active_pause(now)
+            .is_some_and(|pause| pause.since <= retried_at);
         if is_concerned {
             self.limit.until = now;
         }
@@ -103,7 +105,7 @@ impl Shaping {
     }
 
     /// Returns the limit record if the receiving site is paused at the time `now`.
-    pub(super) fn pause(&self, now: Timestamp) -> Option<&SiteLimit> {
+    pub(super) fn active_pause(&self, now: Timestamp) -> Option<&SiteLimit> {
         // A pause that begins in the future was saved while the clock was ahead, and does not count.
         Some(&self.limit).filter(|limit| limit.since <= now && now < limit.until)
     }
@@ -156,7 +158,7 @@ mod tests {
                     assert!(!shaping.record_failure(begun, now, why.into(), is_long));
                 }
             }
-            let until = shaping.pause(now).map_or(now, |pause| pause.until);
+            let until = shaping.active_pause(now).map_or(now, |pause| pause.until);
             let pause = (shaping.limit.connections, until.since(now).as_secs() / 60);
             assert_eq!(pause, (connections, minutes), "{taken:?} {why}");
             now = until;
@@ -173,14 +175,14 @@ mod tests {
 
         let mut retried = paused.clone();
         assert!(!retried.end_pause(refused_at - second, now));
-        assert!(retried.pause(now).is_some());
+        assert!(retried.active_pause(now).is_some());
         assert!(retried.end_pause(now, now));
-        assert_eq!((retried.pause(now), retried.limit.failures), (None, 1));
+        assert_eq!((retried.active_pause(now), retried.limit.failures), (None, 1));
 
         assert!(
             retry_time_after_pause(&paused.limit, refused_at) < retry_time_after_pause(&paused.limit, now)
         );
         paused.record_success(MOST);
-        assert_eq!((paused.pause(now), paused.limit.failures), (None, 0));
+        assert_eq!((paused.active_pause(now), paused.limit.failures), (None, 0));
     }
 }

@@ -25,7 +25,7 @@ use super::{
 
 /// How many deliveries of submitted mail may use or await connections to one receiving site. With more, no room would be left for
 /// the queues of other sites.
-const MAX_DELIVERIES: usize = 128;
+const MAX_SUBMISSION_DELIVERIES: usize = 128;
 
 /// How many deliveries of forwarded mail may use or await connections to one receiving site. They are counted separately, so that
 /// they cannot crowd out submitted mail.
@@ -99,8 +99,8 @@ None
     }
 
     /// Returns the receiving site's limit record if the site is paused for all mail at the time `now`.
-    pub(super) fn pause(&self, now: Timestamp) -> Option<SiteLimit> {
-        self.lock().shaping.pause(now).cloned()
+    pub(super) fn active_pause(&self, now: Timestamp) -> Option<SiteLimit> {
+        self.lock().shaping.active_pause(now).cloned()
     }
 
     /// Ends the receiving site's pause if it began before an administrator's `queue retry`. Returns whether a pause was ended.
@@ -130,7 +130,7 @@ None
             let is_crowded = if is_forwarded {
                 forwarding_users >= MAX_FORWARDING_DELIVERIES
             } else {
-                Arc::strong_count(self).saturating_sub(forwarding_users) > MAX_DELIVERIES
+                Arc::strong_count(self).saturating_sub(forwarding_users) > MAX_SUBMISSION_DELIVERIES
             };
             if is_crowded {
                 return None;
@@ -163,7 +163,7 @@ None
         Some(permit)
     }
 
-    pub(super) fn take_idle(&self, key: &ConnectionKey) -> Option<Connection> {
+    pub(super) fn take_idle_connection(&self, key: &ConnectionKey) -> Option<Connection> {
         let idle = &mut self.lock().idle;
         let place = idle.iter().rposition(|(connection, _)| connection.key == *key)?;
         Some(idle.remove(place).0)
@@ -171,7 +171,7 @@ None
 
     /// Removes the oldest idle connection if opening a new connection would otherwise exceed the receiving site's limit. The caller
     /// closes it.
-    pub(super) fn take_surplus(&self) -> Option<Connection> {
+    pub(super) fn take_surplus_connection(&self) -> Option<Connection> {
         let mut state = self.lock();
         let has_surplus = state.idle.len() > state.connections.free.available_permits();
         if has_surplus {
@@ -181,12 +181,12 @@ None
         }
     }
 
-    pub(super) fn keep_idle(&self, connection: Connection) {
+    pub(super) fn keep_idle_connection(&self, connection: Connection) {
         self.lock().idle.push((connection, Instant::now()));
     }
 
     /// Removes and returns the idle connections that have not been used after `since`.
-    pub(super) fn take_unused(&self, since: Instant) -> Vec<Connection> {
+    pub(super) fn take_idle_connections(&self, since: Instant) -> Vec<Connection> {
         let idle = &mut self.lock().idle;
         let count = idle.partition_point(|(_, used)| *used <= since);
         idle.drain(..count).map(|(connection, _)| connection).collect()
@@ -296,7 +296,7 @@ impl Slots {
 
 impl Permit {
     /// Whether this permit belongs to forwarded mail while submitted mail is waiting for a permit.
-    pub(super) fn holds_up_submissions(&self) -> bool {
+    pub(super) fn is_delaying_submitted_mail(&self) -> bool {
         self.forwarding_share.is_some() && Arc::strong_count(&self.site.waiting_submissions) > 1
     }
 }

@@ -25,13 +25,13 @@ use super::{
     recorded_reply::classify_recorded_refusal,
     traffic::{AwaitedLimit, TrafficClass},
 };
-use crate::replies::{RefusalCause, block_texts::is_block};
+use crate::replies::{RefusalCause, block_texts::is_ip_block};
 
 /// The status when no server could be connected to. RFC 3463 §3.5
 pub(crate) const NO_ANSWER: EnhancedCode = EnhancedCode::new(4, 4, 1);
 
 /// The enhanced status code for mail that a `reject` route refuses. RFC 3463 §3.8
-const REFUSED: EnhancedCode = EnhancedCode::new(5, 7, 1);
+const REJECTED_BY_ROUTE: EnhancedCode = EnhancedCode::new(5, 7, 1);
 
 /// The header field that this server puts before the signatures of a message that must arrive even if TLS fails. RFC 8689 §5
 pub(crate) const TLS_OPTIONAL_FIELD: &str = "TLS-Required: No\r\n";
@@ -91,7 +91,7 @@ impl Unreachable {
 
     /// Builds the error after all servers have failed. `kind` is the failure category of the last SMTP session, if any session
     /// began.
-    pub(super) fn all_failed(kind: Option<ReasonKind>, failures: &[HostFailure]) -> Self {
+    pub(super) fn all_servers_failed(kind: Option<ReasonKind>, failures: &[HostFailure]) -> Self {
         let kind = kind.unwrap_or(match failures.last().map(|last| &last.why) {
             Some(HostError::Dns(_)) => ReasonKind::Dns,
             Some(HostError::Tls(_)) => ReasonKind::Tls,
@@ -100,7 +100,7 @@ impl Unreachable {
         });
 
         let block = failures.iter().find_map(|failure| match &failure.why {
-            HostError::Smtp(reply) if is_block(reply) => {
+            HostError::Smtp(reply) if is_ip_block(reply) => {
                 Some((failure.host.to_str().into_owned(), reply.to_string()))
             }
             _ => None,
@@ -282,7 +282,7 @@ impl NextHop {
             )),
             RouteKind::Discard => Ok(Self::Discard),
             RouteKind::Reject => Err(Unreachable {
-                status: REFUSED,
+                status: REJECTED_BY_ROUTE,
                 why: Reason::new(ReasonKind::Rejected, route.map_or("", RouteConfig::refusal)),
                 until: None,
                 block: None,
@@ -401,7 +401,7 @@ impl Target {
     }
 
     /// Builds the settings for one attempt to connect. `is_last` says that mail will bounce if this attempt fails.
-    pub(crate) fn attempt(&self, config: &Config, is_last: bool) -> AttemptSettings {
+    pub(crate) fn attempt_settings(&self, config: &Config, is_last: bool) -> AttemptSettings {
         let listeners = config.listeners.values().flat_map(|listener| &listener.bind);
         let mut own_names = Vec::from_iter(config.hostnames().into_iter().cloned());
         own_names.extend(config.mail_sources().into_iter().map(|source| source.name));
@@ -435,7 +435,7 @@ impl Target {
     }
 
     /// The SASL mechanism that the route prescribes for AUTH, if any.
-    pub(crate) fn mechanism(&self) -> Option<&'static str> {
+    pub(crate) fn configured_sasl_mechanism(&self) -> Option<&'static str> {
         Some(self.login.as_ref()?.mechanism?.as_str())
     }
 
@@ -443,7 +443,10 @@ impl Target {
     ///
     /// # Errors
     /// Fails if the password cannot be read or no OAuth token can be obtained.
-    pub(crate) async fn session(&self, connector: &Connector) -> Result<ClientSettings, Unreachable> {
+    pub(crate) async fn build_client_settings(
+        &self,
+        connector: &Connector,
+    ) -> Result<ClientSettings, Unreachable> {
         let login = match &self.login {
             None => None,
             Some(login) => Some(ClientLogin {

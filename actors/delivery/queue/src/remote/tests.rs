@@ -287,7 +287,7 @@ async fn messages_share_a_connection_and_recipients_a_transaction() {
     // The connection stays open for others.
     let mut lines: Vec<String> = Vec::new();
     while lines.last().is_none_or(|line| line != "0 QUIT") {
-        for connection in test.pool.take_unused(Instant::now()) {
+        for connection in test.pool.take_idle_connections(Instant::now()) {
             connection.quit().await;
         }
         match test.lines.try_recv() {
@@ -369,7 +369,11 @@ async fn a_site_that_throttles_gets_fewer_connections() {
     let sites = all_saved(&view, &SITE_LIMITS, SYSTEM_TENANT, None, 10)
         .unwrap()
         .rows;
-    let sites = Vec::from_iter(sites.iter().filter(|(name, _)| traffic::is_whole_site(name)));
+    let sites = Vec::from_iter(
+        sites
+            .iter()
+            .filter(|(name, _)| traffic::is_key_for_all_mail(name)),
+    );
     let [(site, limit)] = &sites[..] else {
         panic!("{sites:?}");
     };

@@ -39,7 +39,7 @@ pub(super) enum TrafficClass<'m> {
 impl<'m> MailOrigin<'m> {
     /// The classes of mail that can be paused separately and include this message, such as forwarded mail or the mail of its
     /// sending domain. [`TrafficClass::All`] is left out.
-    pub(super) fn partial_classes(self) -> impl Iterator<Item = TrafficClass<'m>> {
+    pub(super) fn separately_pausable_classes(self) -> impl Iterator<Item = TrafficClass<'m>> {
         let mut parts = Vec::from_iter(self.domain.map(TrafficClass::OfDomain));
         if self.is_forwarded {
             parts.push(TrafficClass::Forwarded);
@@ -49,7 +49,7 @@ impl<'m> MailOrigin<'m> {
     }
 
     /// The widest class of mail that may be paused because this message has failed.
-    pub(super) const fn widest_class(self) -> TrafficClass<'m> {
+    pub(super) const fn widest_pausable_class(self) -> TrafficClass<'m> {
         if self.is_forwarded {
             TrafficClass::Forwarded
         } else {
@@ -60,7 +60,7 @@ impl<'m> MailOrigin<'m> {
     /// The class of mail that a refusal of this message counts against. Returns `None` if the refusal concerns no other messages.
     pub(super) fn class_blamed_by(self, refusal: ClassifiedRefusal) -> Option<TrafficClass<'m>> {
         match refusal.scope {
-            Scope::ServerAddress if refusal.is_throttled => Some(self.widest_class()),
+            Scope::ServerAddress if refusal.is_throttled => Some(self.widest_pausable_class()),
             // A failed sender check, such as a broken DKIM signature, pauses nothing: it says nothing about the domain's next
             // message.
             Scope::SenderDomain if refusal.status.class == 4 && refusal.cause.is_none() => {
@@ -91,7 +91,7 @@ impl TrafficClass<'_> {
 }
 
 /// Whether a name from [`TrafficClass::store_key_at`] stands for all mail to a receiving site, rather than for one class of mail.
-pub(super) fn is_whole_site(name: &str) -> bool {
+pub(super) fn is_key_for_all_mail(name: &str) -> bool {
     !name.contains('/')
 }
 

@@ -17,7 +17,7 @@ use store::{
 };
 
 /// How many saved source addresses are loaded from the store.
-const MAX_SOURCES: usize = 1024;
+const MAX_LOADED_SOURCE_ADDRESSES: usize = 1024;
 
 /// A source address's daily count is saved after this many messages, so a crash loses at most this many from the count.
 const MESSAGES_PER_SAVE: u32 = 20;
@@ -25,7 +25,7 @@ const MESSAGES_PER_SAVE: u32 = 20;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The daily limit stops doubling after this many days, when it is too high to matter.
-const MAX_DOUBLINGS: u32 = 31;
+const MAX_DAILY_LIMIT_DOUBLINGS: u32 = 31;
 
 /// The warm-up state of each source address: when it was first used, and how many messages it has sent today.
 #[derive(Default)]
@@ -39,7 +39,13 @@ impl WarmUp {
     pub(super) async fn load(&self, node: &Node) -> Result<(), Problem> {
         let read = node.try_read(|store| {
             let view = store.snapshot();
-            all_saved(&view, &SOURCE_ADDRESSES, SYSTEM_TENANT, None, MAX_SOURCES)
+            all_saved(
+                &view,
+                &SOURCE_ADDRESSES,
+                SYSTEM_TENANT,
+                None,
+                MAX_LOADED_SOURCE_ADDRESSES,
+            )
         });
         let saved = read.await?;
         self.lock().extend(saved.rows);
@@ -67,7 +73,7 @@ impl WarmUp {
 
     /// Counts a sent message for its source address. The address's first use is saved even while warm-up is off, because it may be
     /// turned on later.
-    pub(super) async fn count(&self, node: &Node, source: &MailSource, first: u32) {
+    pub(super) async fn count_sent_message(&self, node: &Node, source: &MailSource, first: u32) {
         let name = source_name(source);
         let now = node.clock.steady();
         let address = {
@@ -97,8 +103,8 @@ fn source_name(source: &MailSource) -> String {
 }
 
 fn warm_up_limit_end(address: &SourceAddress, first: u32, now: Timestamp) -> Option<Timestamp> {
-    let day = day_of(address, now);
-    let most = u64::from(first) << day.min(MAX_DOUBLINGS);
+    let day = days_since_first_use(address, now);
+    let most = u64::from(first) << day.min(MAX_DAILY_LIMIT_DOUBLINGS);
     let is_spent = address.since <= now && address.day == day && u64::from(address.sent) >= most;
     if is_spent {
         Some(address.since + DAY * (day + 1))
@@ -110,14 +116,14 @@ fn warm_up_limit_end(address: &SourceAddress, first: u32, now: Timestamp) -> Opt
 fn count_sent(address: &mut SourceAddress, now: Timestamp) {
     // Correct a first use that was recorded while the clock was ahead. Otherwise the first day would not end.
     address.since = address.since.min(now);
-    let day = day_of(address, now);
+    let day = days_since_first_use(address, now);
     let before = if address.day == day { address.sent } else { 0 };
     address.day = day;
     address.sent = before.saturating_add(1);
 }
 
 /// The number of whole days since a source address was first used.
-fn day_of(address: &SourceAddress, now: Timestamp) -> u32 {
+fn days_since_first_use(address: &SourceAddress, now: Timestamp) -> u32 {
     (now.since(address.since).as_secs() / DAY.as_secs()) as u32
 }
 

@@ -169,7 +169,7 @@ const BLOCK_PHRASES: &[&str] = &[
 ];
 
 /// Phrases that show a block only if the reply also mentions an IP address.
-const LISTING_PHRASES: &[&str] = &[
+const BLOCKLIST_PHRASES: &[&str] = &[
     "blocked using",
     "blocked - see",
     "block list",
@@ -197,7 +197,7 @@ const LISTING_PHRASES: &[&str] = &[
 
 /// Phrases that show that a listing is not about our IP address. The reply then concerns a domain, the content, a recipient or a
 /// rate limit, or a blocklist that has refused the receiver's query.
-const OTHER_CAUSES: &[&str] = &[
+const NON_IP_CAUSE_PHRASES: &[&str] = &[
     "dbl",
     "uribl",
     "surbl",
@@ -224,7 +224,7 @@ const OTHER_CAUSES: &[&str] = &[
 ];
 
 /// Whether an SMTP refusal, given with its reply code, blocks this server's IP address.
-pub(crate) fn is_block(reply: &str) -> bool {
+pub(crate) fn is_ip_block(reply: &str) -> bool {
     // Ignore mail addresses: replies repeat the envelope addresses, into which a sender could write the words of a block.
     let text = normalise_reply(reply, |word| !word.contains('@'));
     if text.contains(" 5.1.1 ") {
@@ -246,7 +246,7 @@ pub(crate) fn is_block(reply: &str) -> bool {
                 .parse::<std::net::IpAddr>()
                 .is_ok()
     });
-    names_address && has_any(&text, LISTING_PHRASES) && !has_any(&text, OTHER_CAUSES)
+    names_address && has_any(&text, BLOCKLIST_PHRASES) && !has_any(&text, NON_IP_CAUSE_PHRASES)
 }
 
 impl Blocker {
@@ -358,7 +358,7 @@ mod tests {
                 "",
             ),
         ] {
-            assert!(is_block(reply), "{reply}");
+            assert!(is_ip_block(reply), "{reply}");
             assert_eq!(Blocker::named_in(reply).map_or("", |it| it.name), name);
         }
     }
@@ -378,7 +378,7 @@ mod tests {
             "421 Deferred - see https://ipcheck.proofpoint.com/?ip=192.0.2.1",
             "550 5.7.1 XGEMAIL_0005 Command rejected",
         ] {
-            assert!(!is_block(reply), "{reply}");
+            assert!(!is_ip_block(reply), "{reply}");
         }
     }
 }

@@ -1,7 +1,7 @@
 use smtp::client::ReplyReader;
 
 use super::*;
-use crate::{replies::block_texts::is_block, secret_links::without_text};
+use crate::{replies::block_texts::is_ip_block, secret_links::without_text};
 
 /// The phase, what follows, and the reply, whose lines are separated by `|`. SHARED is the end of a message to several recipients.
 const REPLIES: &str = "
@@ -200,8 +200,8 @@ fn phase(name: &str) -> ClientPhase {
 pub(super) fn assert_known_words_stand_for(reply: &ServerReply) {
     let short = without_text(reply);
     assert_eq!(
-        is_block(&short.to_string()),
-        is_block(&reply.to_string()),
+        is_ip_block(&short.to_string()),
+        is_ip_block(&reply.to_string()),
         "{reply}"
     );
 
@@ -212,8 +212,8 @@ pub(super) fn assert_known_words_stand_for(reply: &ServerReply) {
             "{reply}: {short}"
         );
         assert_eq!(
-            may_concern_connection(phase, &short),
-            may_concern_connection(phase, reply),
+            may_be_due_to_connection_reuse(phase, &short),
+            may_be_due_to_connection_reuse(phase, reply),
             "{reply}: {short}"
         );
     }
@@ -245,7 +245,7 @@ fn a_reply_that_names_only_the_sender_does_not_suppress_the_recipient() {
         ("<sal@example.org>... User unknown", "5.1.1"),
         ("<al@example.org.example>... User unknown", "5.1.1"),
     ] {
-        let status = status_for_envelope(
+        let status = correct_status_if_sender_refused(
             EnhancedCode::new(5, 1, 1),
             text,
             "al@example.org",
@@ -308,7 +308,7 @@ fn only_a_limit_on_recipients_asks_for_a_further_transaction() {
 fn every_phrase_is_found_and_stands_for_itself() {
     for (topic, phrases) in topics::PHRASES {
         for phrase in *phrases {
-            assert!(Topics::of(&format!("({phrase}).")).has(*topic), "{phrase}");
+            assert!(Topics::find_in(&format!("({phrase}).")).has(*topic), "{phrase}");
             for codes in ["421 4.7.0", "452", "550 5.1.1"] {
                 assert_known_words_stand_for(&reply(&format!("{codes} well, {phrase}, sorry")));
             }

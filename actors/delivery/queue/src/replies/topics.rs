@@ -137,7 +137,7 @@ pub(super) struct Topics(Vec<(Topic, &'static str)>);
 
 impl Topics {
     /// Finds the topics of a reply's text, which must be in lower case.
-    pub(super) fn of(text: &str) -> Self {
+    pub(super) fn find_in(text: &str) -> Self {
         let words = without_punctuation(text);
 
         let mut found = Vec::new();

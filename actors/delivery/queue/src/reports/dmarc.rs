@@ -15,7 +15,7 @@ use store::{
     record::dmarc::DmarcCounts,
 };
 
-use super::{MAX_REPORTS, ReportAddress, ReportHeader, ReportKind};
+use super::{MAX_REPORTS_PER_INTERVAL, ReportAddress, ReportHeader, ReportKind};
 use crate::{remote::pool::ConnectionPool, text_resolver::TextResolver};
 
 /// The limit for the XML of the DMARC rows that are held in memory between two saves. Beyond this size, no rows are added, and only
@@ -68,7 +68,7 @@ impl ReportKind for DmarcCounter {
     const TOPIC: ReportTopic = ReportTopic::Dmarc;
     const TABLE: Table<String, DmarcCounts> = DMARC_COUNTS;
     /// Strangers choose the From domains, so new domains are limited: they must not fill the store faster than reports are sent.
-    const MAX_NEW: usize = MAX_REPORTS;
+    const MAX_NEW: usize = MAX_REPORTS_PER_INTERVAL;
     type Counts = DmarcCounts;
 
     async fn take(&self, _: &ConnectionPool) -> Vec<(String, DmarcCounts)> {

@@ -35,11 +35,11 @@ pub(super) const KEPT_DAYS: u64 = 30;
 /// The size limit for a mail that is parsed as a DMARC or TLS report.
 const MAX_MAIL_BYTES: u64 = 4 << 20;
 /// How many incoming reports are kept about one domain and day. Their summaries must fit into one store record.
-pub(super) const MAX_REPORTS: usize = 100;
+pub(super) const MAX_REPORTS_PER_DOMAIN_AND_DAY: usize = 100;
 /// How many of the reports about one domain and day may come from one reporting organisation, including its subdomains.
 const MAX_REPORTS_PER_REPORTER: usize = 20;
 /// How many sending IP addresses are listed separately. The remaining addresses are summed up in one row.
-const MAX_SOURCES: usize = 40;
+const MAX_LISTED_SOURCE_IPS: usize = 40;
 
 pub(crate) type ReportError = Box<dyn Error + Send + Sync>;
 
@@ -107,7 +107,7 @@ pub(super) fn check_duplicate_and_limits(
         .iter()
         .filter(|(other, _)| psl2::registrable_domain(other) == organisation)
         .count();
-    if of_reporter >= MAX_REPORTS_PER_REPORTER || known.len() >= MAX_REPORTS {
+    if of_reporter >= MAX_REPORTS_PER_REPORTER || known.len() >= MAX_REPORTS_PER_DOMAIN_AND_DAY {
         return Err("there are too many reports about that day".into());
     }
     Ok(())
@@ -126,7 +126,7 @@ async fn save_summary(node: &Node, report: ReceivedReport) -> Result<(), ReportE
         id: report.id,
         sources: top_sources(sources),
     };
-    add_to_day(node, move |store| {
+    add_report_to_daily_record(node, move |store| {
         build_save_command(store, &domain, day, summary)
     })
     .await
@@ -134,11 +134,11 @@ async fn save_summary(node: &Node, report: ReceivedReport) -> Result<(), ReportE
 
 /// Builds and commits the command that adds a report to its day's record. Retries if another report has changed that record
 /// meanwhile.
-pub(super) async fn add_to_day(
+pub(super) async fn add_report_to_daily_record(
     node: &Node,
     addition: impl FnOnce(&Store) -> Result<Save, ReportError> + Clone + Send + 'static,
 ) -> Result<(), ReportError> {
-    for _ in 0..=MAX_REPORTS {
+    for _ in 0..=MAX_REPORTS_PER_DOMAIN_AND_DAY {
         let save = node.read(addition.clone()).await??;
         match node.propose(Command::Save(save)).await {
             Err(ProposeError::Rejected(Rejected::Stale(_))) => {}
@@ -185,8 +185,8 @@ fn top_sources(sources: impl Iterator<Item = SourceCounts>) -> Vec<SourceCounts>
 
     let mut sums: Vec<_> = sums.into_values().collect();
     sums.sort_by_key(|(address, passed, failed)| (address.is_none(), Reverse(passed + failed)));
-    if sums.len() > MAX_SOURCES {
-        let others = sums.drain(MAX_SOURCES..).fold((None, 0, 0), add);
+    if sums.len() > MAX_LISTED_SOURCE_IPS {
+        let others = sums.drain(MAX_LISTED_SOURCE_IPS..).fold((None, 0, 0), add);
         sums.push(others);
     }
     sums
@@ -261,7 +261,9 @@ impl DmarcOverview {
         };
         let days = Vec::from_iter(context.read(read).await?.into_iter().flatten());
         let reported_days = days.len();
-        let is_incomplete = days.iter().any(|day| day.reports.len() >= MAX_REPORTS);
+        let is_incomplete = days
+            .iter()
+            .any(|day| day.reports.len() >= MAX_REPORTS_PER_DOMAIN_AND_DAY);
         let reports = Vec::from_iter(days.into_iter().flat_map(|day| day.reports));
 
         let sources = top_sources(reports.iter().flat_map(|report| &report.sources).copied());
@@ -322,7 +324,7 @@ mod tests {
         let name = daily_record_name(begin.as_secs() / SECONDS_PER_DAY, "example.org");
         let day = saved(&fixture.store.snapshot(), &DMARC_REPORTS, DEFAULT_TENANT, &name);
         assert_eq!(
-            day.unwrap().unwrap().reports[0].sources[MAX_SOURCES..],
+            day.unwrap().unwrap().reports[0].sources[MAX_LISTED_SOURCE_IPS..],
             [(None, 45, 10)]
         );
     }

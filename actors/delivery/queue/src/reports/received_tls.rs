@@ -25,17 +25,18 @@ use store::{
 use super::{
     SECONDS_PER_DAY, daily_record_name,
     received::{
-        KEPT_DAYS, MAX_REPORTS, ReportError, add_to_day, check_duplicate_and_limits, day_of, kept_days,
+        KEPT_DAYS, MAX_REPORTS_PER_DOMAIN_AND_DAY, ReportError, add_report_to_daily_record,
+        check_duplicate_and_limits, day_of, kept_days,
     },
 };
 
 /// How many causes of failed TLS sessions `tls reports` lists.
-const MAX_CAUSES: usize = 40;
+const MAX_LISTED_FAILURE_CAUSES: usize = 40;
 
 pub(super) async fn save_summary(node: &Node, report: TlsReport) -> Result<(), ReportError> {
     let day = day_of(node, report.begin)?;
     let domains = node
-        .read(move |store| by_local_domain(store, report.domains))
+        .read(move |store| group_sessions_by_local_domain(store, report.domains))
         .await??;
 
     let mut result = Err("it is not about a local domain".into());
@@ -48,7 +49,7 @@ pub(super) async fn save_summary(node: &Node, report: TlsReport) -> Result<(), R
             failed: sessions.failed,
             failures: sessions.failures,
         };
-        result = add_to_day(node, move |store| {
+        result = add_report_to_daily_record(node, move |store| {
             build_save_command(store, tenant, &domain, day, summary)
         })
         .await;
@@ -58,7 +59,7 @@ pub(super) async fn save_summary(node: &Node, report: TlsReport) -> Result<(), R
 
 /// Groups a TLS report's sessions by local domain. A DANE policy may be reported under the mail server's host name, and then counts
 /// for that name's parent domain.
-fn by_local_domain(
+fn group_sessions_by_local_domain(
     store: &Store,
     named: BTreeMap<String, TlsSessions>,
 ) -> Result<BTreeMap<(TenantId, DomainName), TlsSessions>, ReportError> {
@@ -175,7 +176,7 @@ impl TlsOverview {
         let mut overview = Self::default();
         let mut causes = BTreeMap::new();
         for day in days.into_iter().flatten() {
-            overview.is_incomplete |= day.reports.len() >= MAX_REPORTS;
+            overview.is_incomplete |= day.reports.len() >= MAX_REPORTS_PER_DOMAIN_AND_DAY;
             if day.reports.iter().any(|report| report.passed_mta_sts > 0) {
                 overview.mta_sts_days += 1;
             }
@@ -199,7 +200,7 @@ impl TlsOverview {
             });
         }
         overview.failures.sort_by_key(|row| Reverse(row.sessions));
-        overview.failures.truncate(MAX_CAUSES);
+        overview.failures.truncate(MAX_LISTED_FAILURE_CAUSES);
         Ok(overview)
     }
 }

@@ -82,7 +82,7 @@ impl OriginalSearch {
         for &account in &self.accounts {
             let clues = answer.clues(&store.snapshot(), self.tenant, account, &self.recipients)?;
             if let Some(mask) = clues.likeliest() {
-                return self.weigh_clues(store, answer, &clues, mask.clone());
+                return self.infer_target_from_clues(store, answer, &clues, mask.clone());
             }
         }
         Ok(ReplyTarget::Unmasked)
@@ -116,7 +116,7 @@ impl OriginalSearch {
 
     /// Decides whether the message replies to mail of `mask`, by comparing its strongest clue with the recorded deliveries. From
     /// strongest to weakest, the clues are the parent's Message-ID, the UID of a meeting, and the subject or a quote.
-    fn weigh_clues(
+    fn infer_target_from_clues(
         &self,
         store: &Store,
         answer: &Conversation,
@@ -125,7 +125,7 @@ impl OriginalSearch {
     ) -> Result<ReplyTarget, Problem> {
         let parents = self.find_parents(store, answer)?;
         if !clues.by_parent.is_empty() {
-            return Ok(decide_among(parents, clues, mask));
+            return Ok(choose_reply_target(parents, clues, mask));
         }
 
         // The parent message was delivered to another address. That outweighs a matching subject and older references.
@@ -152,7 +152,7 @@ impl OriginalSearch {
             same_subject.extend(originals::find_by_subject(store, self.tenant, account, answer)?);
         }
         same_subject.retain(|original| original.delivered_to.is_some());
-        Ok(decide_among(same_subject, clues, mask))
+        Ok(choose_reply_target(same_subject, clues, mask))
     }
 
     fn find_parents(&self, store: &Store, answer: &Conversation) -> Result<Vec<Original>, Problem> {
@@ -198,7 +198,7 @@ pub fn mask_of_draft(
 
 /// Decides whether a reply goes to mail of the masked address `mask`, when any of `candidates` could be its original. The result
 /// is doubtful if a candidate or a delivery record points to another address.
-fn decide_among(candidates: Vec<Original>, clues: &MaskClues, mask: EmailAddress) -> ReplyTarget {
+fn choose_reply_target(candidates: Vec<Original>, clues: &MaskClues, mask: EmailAddress) -> ReplyTarget {
     let (masked, others): (Vec<_>, Vec<_>) = candidates
         .into_iter()
         .partition(|original| was_delivered_to_mask(original, &mask));

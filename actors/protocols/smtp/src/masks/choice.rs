@@ -72,7 +72,7 @@ impl SmtpSession {
         blob: &PendingBlob,
     ) -> Result<Option<ChosenMask>, SmtpReply> {
         let directory = self.directory();
-        let named = self.named_mask(account, &authorship.authors).await?;
+        let named = self.find_mask_among_senders(account, &authorship.authors).await?;
         let answered = self.answered.as_deref().copied().unwrap_or_default();
         if named.is_none() && !authorship.may_be_answer && !matches!(answered, AnsweredMail::Stored(..)) {
             return Ok(None);
@@ -87,7 +87,7 @@ impl SmtpSession {
         let search = Arc::new(OriginalSearch {
             tenant: self.tenant(),
             accounts,
-            recipients: self.named_recipients(),
+            recipients: self.recipients_before_alias_expansion(),
             answered,
         });
 
@@ -124,7 +124,7 @@ impl SmtpSession {
     }
 
     /// Checks that the user may use From and Sender, and returns the first masked address among them and the return path.
-    async fn named_mask(
+    async fn find_mask_among_senders(
         &self,
         account: AccountId,
         authors: &[EmailAddress],
@@ -132,7 +132,7 @@ impl SmtpSession {
         for author in authors {
             // Check the addresses in From and Sender again, after loading them from the directory. In the first check of the
             // header, an address that was not loaded yet may have been mistaken for a subaddress (`user+tag`) of the user's own.
-            self.look_up(author).await?;
+            self.load_directory_entries(author).await?;
             let is_allowed = self.directory().tolerates_sender(account, author)
                 || self.may_send_as(&ReversePath::Address(author.clone()));
             if !is_allowed || self.is_foreign_mask(author).await? {

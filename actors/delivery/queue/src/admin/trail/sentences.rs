@@ -18,7 +18,7 @@ use store::{
 };
 
 use super::{DeliveryState, FoundMessage, VisibleMessage, may_see_content};
-use crate::admin::{selection::find, why::explain_all};
+use crate::admin::{selection::find_queued_message, why::explain_pending_recipients};
 
 /// Tell what happened to a message, in sentences
 #[derive(Deserialize, JsonSchema)]
@@ -61,21 +61,24 @@ impl Operation for Trail {
         let id = self.message.0;
         let caller = call.caller.clone();
         let (visible, mut trail) = context
-            .read(move |store| read(&store.snapshot(), id, &caller))
+            .read(move |store| read_message_history(&store.snapshot(), id, &caller))
             .await?;
-        let Some(queued) = find(context, id).await? else {
+        let Some(queued) = find_queued_message(context, id).await? else {
             return Ok(trail);
         };
 
-        for ((number, recipient), explanation) in
-            queued.recipients.iter().zip(explain_all(context, &queued).await?)
+        for ((number, recipient), explanation) in queued
+            .recipients
+            .iter()
+            .zip(explain_pending_recipients(context, &queued).await?)
         {
             // Only due recipients get a "waiting" step. A held recipient already has a step that says why it is held.
-            if let (RecipientState::Due(_), Some(name)) =
-                (&recipient.state, visible.name(*number, &call.caller))
-            {
+            if let (RecipientState::Due(_), Some(name)) = (
+                &recipient.state,
+                visible.visible_recipient_name(*number, &call.caller),
+            ) {
                 let has_crashed = queued
-                    .reason(recipient)
+                    .wait_reason(recipient)
                     .is_some_and(|reason| reason.kind == ReasonKind::Crashed);
                 trail.steps.push(DescribedStep {
                     at: context.clock.timestamp().into(),
@@ -95,7 +98,11 @@ impl Operation for Trail {
     }
 }
 
-fn read(view: &View, id: MessageId, caller: &Caller) -> Result<(VisibleMessage, MessageTrail), Problem> {
+fn read_message_history(
+    view: &View,
+    id: MessageId,
+    caller: &Caller,
+) -> Result<(VisibleMessage, MessageTrail), Problem> {
     let unknown = || Problem::not_found(format!("message {id} is unknown, or its trail has expired"));
     let visible = VisibleMessage::read(view, id, caller)?.ok_or_else(unknown)?;
     let stored = trail::of_message(view, visible.tenant, id)?;
@@ -103,24 +110,27 @@ fn read(view: &View, id: MessageId, caller: &Caller) -> Result<(VisibleMessage, 
     let mut steps = Vec::new();
     for (key, step) in &stored {
         if let TrailEvent::Accepted { arrival, .. } = &step.event {
-            steps.extend(connection(arrival));
-            steps.extend(checks(arrival));
+            steps.extend(describe_connection(arrival));
+            steps.extend(describe_sender_checks(arrival));
         }
-        match key.recipient.map(|number| visible.name(number, caller)) {
+        match key
+            .recipient
+            .map(|number| visible.visible_recipient_name(number, caller))
+        {
             Some(None) => {}
-            recipient => steps.push(visible.describe(view, step, recipient.flatten(), caller)?),
+            recipient => steps.push(visible.describe_step(view, step, recipient.flatten(), caller)?),
         }
     }
 
     let trail = MessageTrail {
-        message: visible.row(view, &stored)?,
-        result: visible.result(&stored),
+        message: visible.build_result_row(view, &stored)?,
+        result: visible.summarise_delivery(&stored),
         steps,
     };
     Ok((visible, trail))
 }
 
-fn connection(arrival: &Arrival) -> Option<DescribedStep> {
+fn describe_connection(arrival: &Arrival) -> Option<DescribedStep> {
     if let Some(source) = arrival.fetched_from() {
         return Some(DescribedStep {
             at: arrival.at.into(),
@@ -145,7 +155,7 @@ fn connection(arrival: &Arrival) -> Option<DescribedStep> {
 
 /// Builds the history step that lists the results of the sender checks at a message's arrival. Returns `None` for mail without an
 /// SMTP client, such as a bounce: its `verdicts` hold no check results, only the id of the message that caused it.
-fn checks(arrival: &Arrival) -> Option<DescribedStep> {
+fn describe_sender_checks(arrival: &Arrival) -> Option<DescribedStep> {
     if arrival.peer.is_none() || arrival.verdicts.is_empty() {
         return None;
     }
@@ -163,7 +173,7 @@ fn checks(arrival: &Arrival) -> Option<DescribedStep> {
 impl VisibleMessage {
     /// The display name of a recipient, if the caller may see that recipient. Recipient numbers after the last envelope recipient
     /// stand for the archive copy and for webhook events.
-    fn name(&self, number: RecipientNumber, caller: &Caller) -> Option<String> {
+    fn visible_recipient_name(&self, number: RecipientNumber, caller: &Caller) -> Option<String> {
         match self.recipients.iter().find(|(other, _)| *other == number.get()) {
             Some((_, name)) => Some(name.clone()),
             None if caller.reach.level() < Level::Tenant || !may_see_content(caller) => None,
@@ -174,7 +184,7 @@ impl VisibleMessage {
         }
     }
 
-    fn describe(
+    fn describe_step(
         &self,
         view: &View,
         step: &TrailStep,
@@ -269,12 +279,12 @@ impl VisibleMessage {
         })
     }
 
-    fn result(&self, steps: &[(TrailKey, TrailStep)]) -> String {
+    fn summarise_delivery(&self, steps: &[(TrailKey, TrailStep)]) -> String {
         let sentence = |(state, words)| {
             let mut recipients = self
                 .recipients
                 .iter()
-                .filter(|(number, _)| DeliveryState::of(*number, steps) == state);
+                .filter(|(number, _)| DeliveryState::from_history(*number, steps) == state);
             let (_, first) = recipients.next()?;
             Some(match recipients.count() {
                 0 => format!("{words} {first}."),

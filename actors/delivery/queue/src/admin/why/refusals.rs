@@ -2,7 +2,7 @@
 
 use crate::{
     remote::recorded_reply::classify_recorded_refusal,
-    replies::{RefusalCause, Scope, block_texts::is_block},
+    replies::{RefusalCause, Scope, block_texts::is_ip_block},
 };
 
 /// The advice for mail that waits because we have paused sending to the receiving site (a provider's mail servers). The recorded
@@ -16,7 +16,7 @@ pub(super) fn advice_for_refusal(
     is_forwarded: bool,
 ) -> Option<(Option<&'static str>, &'static str)> {
     let judgement = classify_recorded_refusal(reason)?;
-    if judgement.cause != Some(RefusalCause::ReverseName) && is_block(reason) {
+    if judgement.cause != Some(RefusalCause::ReverseName) && is_ip_block(reason) {
         return Some((
             Some("outbound.fallback"),
             "the address of this server is blocked: today says where to ask for delisting",

@@ -27,10 +27,10 @@ use crate::{
 };
 
 /// The ARF feedback type of a complaint about unwanted mail. RFC 5965 §7.3
-const ABUSE: &str = "abuse";
+const ABUSE_FEEDBACK_TYPE: &str = "abuse";
 
 /// How many chunks of a spam complaint are read. These chunks hold at least 1 MiB.
-const MAX_CHUNKS: u32 = 16;
+const MAX_COMPLAINT_CHUNKS_READ: u32 = 16;
 
 /// A verified spam complaint: the tenant, the message that it is about, and the complaining recipient.
 type ProvenComplaint = (TenantId, MessageId, EmailAddress);
@@ -79,11 +79,12 @@ impl State {
         let read = move |store: &Store| {
             let reader = store.blob_reader(tenant, &blob);
             let mut text = Vec::new();
-            for number in 0..blob.chunks.min(MAX_CHUNKS) {
+            for number in 0..blob.chunks.min(MAX_COMPLAINT_CHUNKS_READ) {
                 // A read error can be ignored here, because it makes the delivery of the complaint fail too.
                 text.extend_from_slice(&reader.chunk(number).ok()?);
             }
-            let complaint = Complaint::parse(&text).filter(|complaint| complaint.kind == ABUSE)?;
+            let complaint =
+                Complaint::parse(&text).filter(|complaint| complaint.kind == ABUSE_FEEDBACK_TYPE)?;
             Some(find_proven_complaints(&store.snapshot(), &complaint))
         };
 

@@ -27,7 +27,7 @@ use crate::attempt::Failure;
 impl State {
     /// Runs the account's Sieve scripts and builds the command for their effects. If mail from a script cannot be sent, the scripts
     /// run again with sending disabled.
-    pub(super) async fn filter(
+    pub(super) async fn build_filtered_delivery(
         &self,
         attempt: &DeliveryAttempt,
         account: AccountId,
@@ -80,7 +80,7 @@ impl State {
             .copies
             .chunk_by(|(_, one), (_, other)| one.header == other.header)
         {
-            let (filing, may_have_calendar) = self.prepare_filing(attempt, &decision, copies).await?;
+            let (filing, may_have_calendar) = self.prepare_mailbox_copies(attempt, &decision, copies).await?;
             filings.push(filing);
             has_calendar |= may_have_calendar;
         }
@@ -174,7 +174,7 @@ impl State {
     /// Prepares the text and the index data for the mailbox copies that have the same header. The copies share the text in the
     /// spool, unless a script edited the header, or the added header fields are too long to be stored separately in front of that
     /// text. Also returns whether the message may have a calendar part.
-    async fn prepare_filing(
+    async fn prepare_mailbox_copies(
         &self,
         attempt: &DeliveryAttempt,
         decision: &ScriptResult,
@@ -196,7 +196,7 @@ impl State {
         };
         let all = Bytes::from([private, fields].concat());
         let scanned = self
-            .scan(attempt, &all, private.len(), replaced.unwrap_or(0))
+            .parse_for_recipient(attempt, &all, private.len(), replaced.unwrap_or(0))
             .await?;
 
         let (edited, prefix) = match replaced {
@@ -251,7 +251,7 @@ impl State {
         inspect(fields);
         writer.push(fields).await?;
         for number in 0..attempt.spool.blob.chunks {
-            let chunk = self.chunk(attempt, number).await?;
+            let chunk = self.read_message_chunk(attempt, number).await?;
             let rest = skip_bytes(&chunk, &mut replaced);
             inspect(rest);
             writer.push(rest).await?;

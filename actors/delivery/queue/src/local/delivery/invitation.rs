@@ -35,7 +35,7 @@ const MAX_DEFERRALS: u32 = 30;
 /// attempt.
 const DEFERRAL_STEP: Duration = Duration::from_secs(2);
 
-const BUSY: &str = "too many messages are waiting to change the recipient's calendar";
+const CALENDAR_BUSY_REASON: &str = "too many messages are waiting to change the recipient's calendar";
 
 /// Lets only one delivery at a time change the calendars of an account. Without these locks, many replies to one invitation would
 /// conflict with each other.
@@ -74,7 +74,7 @@ impl State {
         if let Some(reason) = &attempt.restrictions.no_calendar {
             return unchanged(reason);
         }
-        let (user, part) = match self.proven_part(attempt, deliver, is_junk).await {
+        let (user, part) = match self.read_verified_calendar_part(attempt, deliver, is_junk).await {
             Ok(Some(found)) => found,
             Ok(None) => return Some((Vec::new(), None)),
             Err(error) => return unchanged(&error.problem().to_string()),
@@ -84,7 +84,7 @@ impl State {
         if attempt.calendar_lock.get_or_try_init(lock).await.is_err() {
             // Too many deliveries wait for this calendar. The mail is deferred, but not forever.
             return if attempt.number > MAX_DEFERRALS {
-                unchanged(BUSY)
+                unchanged(CALENDAR_BUSY_REASON)
             } else {
                 None
             };
@@ -104,7 +104,7 @@ impl State {
         }
     }
 
-    async fn proven_part(
+    async fn read_verified_calendar_part(
         &self,
         attempt: &DeliveryAttempt,
         deliver: &Deliver,
@@ -132,7 +132,7 @@ impl State {
         let wait = (DEFERRAL_STEP * attempt.number).mul_f64(rand::random_range(0.25..1.0));
         let deferred = Settlement::Deferred {
             next_due: self.args.node.clock.timestamp() + wait,
-            why: Reason::new(ReasonKind::LocalError, BUSY),
+            why: Reason::new(ReasonKind::LocalError, CALENDAR_BUSY_REASON),
         };
         self.build_settle_command(attempt, deferred, None)
     }
@@ -160,6 +160,6 @@ impl State {
         if !is_race || has_lost {
             restrictions.no_calendar = Some(rejection.to_string());
         }
-        self.attempt(attempt).await
+        self.build_delivery_command(attempt).await
     }
 }

@@ -38,7 +38,7 @@ enum JunkFilter {
 impl State {
     /// Combines the checks at the message's arrival with this account's own spam verdicts, and builds the header fields for the
     /// account's copy.
-    pub(super) async fn judge_for_account(
+    pub(super) async fn judge_spam_for_account(
         &self,
         attempt: &DeliveryAttempt,
         account: AccountId,
@@ -48,7 +48,7 @@ impl State {
         let original = original_address(&attempt.spool.recipient);
         let mut fields = delivery_fields(&message.reverse_path, &original, owner);
         if let Some(login) = message.login
-            && Box::pin(self.is_author(attempt, login)).await?
+            && Box::pin(self.may_send_as_author(attempt, login)).await?
         {
             fields += LOGIN_FIELD;
         }
@@ -109,8 +109,8 @@ impl State {
 
     /// Whether the From address belongs to the logged-in `account`. A login alone does not prove that, because settings and
     /// `sendmail` can allow other addresses.
-    async fn is_author(&self, attempt: &DeliveryAttempt, account: AccountId) -> AttemptResult<bool> {
-        let beginning = self.chunk(attempt, 0).await?;
+    async fn may_send_as_author(&self, attempt: &DeliveryAttempt, account: AccountId) -> AttemptResult<bool> {
+        let beginning = self.read_message_chunk(attempt, 0).await?;
         let author = spam::only_author(spam::header_of(&beginning));
         Ok(author.is_some_and(|author| self.args.directory.snapshot().may_send_as(account, &author)))
     }
@@ -148,7 +148,7 @@ impl State {
             return Ok(SenderFamiliarity::Known("this server has written it"));
         }
 
-        let beginning = self.chunk(attempt, 0).await?;
+        let beginning = self.read_message_chunk(attempt, 0).await?;
         let Some(author) = spam::only_author(spam::header_of(&beginning)) else {
             return Ok(SenderFamiliarity::Stranger);
         };
@@ -188,7 +188,7 @@ impl State {
         let may_be_contact = sender == SenderFamiliarity::Stranger && (is_proven || message.login.is_some());
         if may_be_contact
             && self
-                .knows(account, author)
+                .account_knows_author(account, author)
                 .await
                 .map_err(|error| Failure::local_error(error.problem()))?
         {
@@ -199,7 +199,11 @@ impl State {
         Ok(sender)
     }
 
-    async fn knows(&self, account: AccountId, author: EmailAddress) -> Result<bool, GroupwareError> {
+    async fn account_knows_author(
+        &self,
+        account: AccountId,
+        author: EmailAddress,
+    ) -> Result<bool, GroupwareError> {
         let args = &self.args;
         let user =
             Groupware::new(args.node.clone(), args.directory.clone(), args.limits.clone()).user(account)?;

@@ -31,11 +31,11 @@ use store::{
 use super::{AttemptError, AttemptResult, DeliveryAttempt, State};
 use crate::{
     attempt::{Failure, NO_SUCH_ADDRESS, truncate_for_record},
-    moderation::notice,
+    moderation::compose_approval_request,
 };
 
 /// A list member is suspended when this many different posts have bounced within [`BOUNCE_COUNTING_PERIOD`].
-const MAX_BOUNCES: usize = 3;
+const BOUNCES_BEFORE_SUSPENSION: usize = 3;
 const BOUNCE_COUNTING_PERIOD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 impl From<Problem> for AttemptError {
@@ -77,7 +77,9 @@ impl State {
         };
 
         if let Route::Members { after } = recipient.route {
-            return self.distribute(attempt, &directory, &list, after).await;
+            return self
+                .distribute_post_to_next_members(attempt, &directory, &list, after)
+                .await;
         }
 
         // The addresses for bounces and for unsubscribing carry a signed token that names the member, and for a bounce also the
@@ -121,7 +123,7 @@ impl State {
         member: &ListMember,
         post: u16,
     ) -> AttemptResult {
-        let Some((status, diagnosis)) = permanent_failure(&self.chunk(attempt, 0).await?) else {
+        let Some((status, diagnosis)) = permanent_failure(&self.read_message_chunk(attempt, 0).await?) else {
             return Ok(self.ignore_list_mail(attempt, "it reports no permanent failure of the address"));
         };
 
@@ -137,7 +139,7 @@ impl State {
             ""
         };
         let reply = format!(
-            "bounce {} of {MAX_BOUNCES} for {}{effect}",
+            "bounce {} of {BOUNCES_BEFORE_SUSPENSION} for {}{effect}",
             updated.bounces.len(),
             member.address
         );
@@ -153,9 +155,9 @@ impl State {
             .bounces
             .retain(|(other, at)| *other != post && now.since(*at) < BOUNCE_COUNTING_PERIOD);
         member.bounces.insert(0, (post, now));
-        member.bounces.truncate(MAX_BOUNCES);
+        member.bounces.truncate(BOUNCES_BEFORE_SUSPENSION);
         member.last_bounce = Some(truncate_for_record(reason.replace(char::is_control, "?")));
-        if member.bounces.len() == MAX_BOUNCES {
+        if member.bounces.len() == BOUNCES_BEFORE_SUSPENSION {
             member.suspended.get_or_insert(now);
         }
         member
@@ -220,7 +222,10 @@ impl State {
         if let Some(reason) = hold {
             let mark = Save::new(&HELD_POSTS, list.tenant, &id.to_string(), &HeldPostMark);
             changes.push(Command::Save(mark.map_err(Failure::local_error)?));
-            accepts.extend(self.tell_moderators(attempt, directory, list, id, reason).await?);
+            accepts.extend(
+                self.write_moderator_notice(attempt, directory, list, id, reason)
+                    .await?,
+            );
         }
 
         let mut spooled = self.build_post_for_members(attempt, id, list, None);
@@ -233,7 +238,7 @@ impl State {
     }
 
     /// Creates the envelope of a new message that shares the stored text of the attempt's message. The caller adds the recipients.
-    pub(super) fn derive_message(&self, attempt: &DeliveryAttempt, id: MessageId) -> Spooled {
+    pub(super) fn new_envelope_sharing_text(&self, attempt: &DeliveryAttempt, id: MessageId) -> Spooled {
         let original = &attempt.spool.message;
         let mut spooled = self
             .args
@@ -258,7 +263,7 @@ impl State {
         after: Option<u64>,
     ) -> Spooled {
         let original = &attempt.spool.message;
-        let mut spooled = self.derive_message(attempt, id);
+        let mut spooled = self.new_envelope_sharing_text(attempt, id);
         spooled.reverse_path = original.reverse_path.clone();
         spooled.arrival.login = original.login;
         spooled.screening = Screening {
@@ -275,7 +280,7 @@ impl State {
     ///
     /// The notice counts as sent mail, because a list would otherwise bypass its tenant's sending limits. Once a limit is reached,
     /// moderators on other servers get no notice.
-    async fn tell_moderators(
+    async fn write_moderator_notice(
         &self,
         attempt: &DeliveryAttempt,
         directory: &DirectorySnapshot,
@@ -285,7 +290,7 @@ impl State {
     ) -> AttemptResult<Option<Accept>> {
         let node = &self.args.node;
         let id: MessageId = self.args.node.ids.id();
-        let mut spooled = self.derive_message(attempt, id);
+        let mut spooled = self.new_envelope_sharing_text(attempt, id);
         let at = node.clock.timestamp();
 
         let has_room = self
@@ -316,7 +321,7 @@ impl State {
             .list_signer(list)?
             .token(TokenPurpose::Moderate(held.id()), 0, 0);
         let link = list.link(&attempt.config, &format!("{token}/{held}"));
-        // `derive_message` has recorded the notice as a copy of the incoming message. Record it as a report about the held post
+        // `new_envelope_sharing_text` has recorded the notice as a copy of the incoming message. Record it as a report about the held post
         // instead.
         spooled.arrival.verdicts.clear();
         spooled.arrival.add_mark(Mark::MadeFrom(Relation::Report, held));
@@ -324,7 +329,7 @@ impl State {
             spooled.arrival.add_mark(Mark::ModeratorLink);
         }
 
-        let (before, after) = notice(&attempt.config, list, (id, at), (held, reason), link);
+        let (before, after) = compose_approval_request(&attempt.config, list, (id, at), (held, reason), link);
         let mut signer = AuthorSigner::new(node, &self.args.directory, Some(&list.address)).await?;
         let written = self.write_with_new_header(attempt, id.id().into(), before.as_bytes(), 0, |it| {
             signer.feed(it)
@@ -340,7 +345,7 @@ impl State {
     pub(super) async fn read_header(&self, attempt: &DeliveryAttempt) -> AttemptResult<Vec<u8>> {
         let mut header = Vec::new();
         for number in 0..attempt.spool.blob.chunks {
-            if let Some(end) = append_header(&mut header, &self.chunk(attempt, number).await?) {
+            if let Some(end) = append_header(&mut header, &self.read_message_chunk(attempt, number).await?) {
                 header.truncate(end);
                 break;
             }

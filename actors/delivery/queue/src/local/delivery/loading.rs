@@ -19,8 +19,8 @@ impl State {
     /// Makes a delivery attempt. Returns `None` if the recipient must stay due because its tenant's directory is not loaded yet.
     pub(super) async fn attempt_unless_loading(&self, attempt: &DeliveryAttempt) -> Option<AttemptResult> {
         let is_current = self.args.directory.snapshot().is_current(self.args.tenant);
-        if is_current || Box::pin(self.look_up_recipient(attempt)).await {
-            let result = self.attempt(attempt).await;
+        if is_current || Box::pin(self.load_recipient_for_early_delivery(attempt)).await {
+            let result = self.build_delivery_command(attempt).await;
             if is_current || !matches!(result, Err(AttemptError::Failed(_))) {
                 return Some(result);
             }
@@ -32,7 +32,7 @@ impl State {
 
     /// Loads the recipient's account into the directory. Returns whether an attempt can succeed without the rest of the tenant's
     /// directory.
-    async fn look_up_recipient(&self, attempt: &DeliveryAttempt) -> bool {
+    async fn load_recipient_for_early_delivery(&self, attempt: &DeliveryAttempt) -> bool {
         let recipient = &attempt.spool.recipient;
         let is_loaded = self.args.directory.snapshot().is_loaded(self.args.tenant);
         let Route::Local(account) = recipient.route else {

@@ -21,7 +21,7 @@ use store::{
 use super::{AttemptResult, DeliveryAttempt, State};
 use crate::{
     attempt::Failure,
-    provenance::{causing_arrival, original_arrival},
+    provenance::{arrival_of_causing_message, original_arrival},
 };
 
 impl State {
@@ -34,7 +34,7 @@ impl State {
     ) -> AttemptResult<String> {
         let mut text = Vec::new();
         for number in 0..attempt.spool.blob.chunks {
-            text.extend_from_slice(&self.chunk(attempt, number).await?);
+            text.extend_from_slice(&self.read_message_chunk(attempt, number).await?);
         }
 
         let SpoolView {
@@ -115,7 +115,8 @@ impl UnauthenticatedMaskMail {
     /// discover the owner by forging the address, or by provoking a vacation reply from it. Does blocking reads of the store.
     fn find_mask_owner(&self, view: &View) -> Result<Option<AccountId>, Problem> {
         let owner = masks::owner(view, self.tenant, &self.mask)?;
-        let login = causing_arrival(view, self.tenant, self.message)?.and_then(|arrival| arrival.login);
+        let login =
+            arrival_of_causing_message(view, self.tenant, self.message)?.and_then(|arrival| arrival.login);
         if login == owner {
             return Ok(owner);
         }

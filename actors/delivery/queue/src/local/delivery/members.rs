@@ -45,7 +45,7 @@ pub(super) fn sending_limit_failure(reason: impl ToString) -> Failure {
 
 impl State {
     /// Builds the command for one step of a post's distribution, for the members that follow the member number `after`.
-    pub(super) async fn distribute(
+    pub(super) async fn distribute_post_to_next_members(
         &self,
         attempt: &DeliveryAttempt,
         directory: &DirectorySnapshot,
@@ -73,7 +73,7 @@ impl State {
             let suppressed = suppression(node, tenant, &member.address).await;
             if member.suspended.is_none() && suppressed.is_none_or(|it| it.why.kind == ReasonKind::Refused) {
                 let (route, leaving) = self.member_route(directory, &member.address);
-                let mut copy = self.copy_for(attempt, directory, list, &member.address, route)?;
+                let mut copy = self.build_member_copy(attempt, directory, list, &member.address, route)?;
                 if leaving > 0 {
                     if room == 0 || self.args.limits.sent_by_list(tenant, leaving).is_err() {
                         break;
@@ -98,7 +98,7 @@ impl State {
             Some(domain) => self.args.directory.dkim_keys(node, domain).await?,
             None => None,
         };
-        let (headline, mut accepted) = self.sign(attempt, keys, copies).await?;
+        let (headline, mut accepted) = self.sign_member_copies(attempt, keys, copies).await?;
 
         if taken < members.len() {
             let rest = self.build_post_for_members(attempt, node.ids.id(), list, last);
@@ -139,7 +139,7 @@ impl State {
         route(&self.args.directory, member).unwrap_or((Route::Tenant(self.args.tenant), 0))
     }
 
-    fn copy_for(
+    fn build_member_copy(
         &self,
         attempt: &DeliveryAttempt,
         directory: &DirectorySnapshot,
@@ -157,7 +157,7 @@ impl State {
         let leave = signer.token(TokenPurpose::Unsubscribe, number, 0);
         let link = list.link(&attempt.config, &leave.to_string());
 
-        let mut copy = self.derive_message(attempt, self.args.node.ids.id());
+        let mut copy = self.new_envelope_sharing_text(attempt, self.args.node.ids.id());
         let return_path = ListMailKind::Bounce(bounce).address(&list.address);
         copy.reverse_path = ReversePath::Address(EmailAddress::parse_utf8(&return_path)?);
         // Copies have low priority, so that ordinary mail does not wait behind a large list.
@@ -176,7 +176,7 @@ impl State {
     }
 
     /// Adds DKIM signatures to the copies that can leave this server. The body is hashed once for all copies.
-    async fn sign(
+    async fn sign_member_copies(
         &self,
         attempt: &DeliveryAttempt,
         keys: Option<Arc<DomainKeys>>,

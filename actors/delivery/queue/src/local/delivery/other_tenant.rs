@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// The status of a message that was forwarded too often (routing loop). RFC 3463 §3.5
-const LOOP: EnhancedCode = EnhancedCode::new(5, 4, 6);
+const ROUTING_LOOP: EnhancedCode = EnhancedCode::new(5, 4, 6);
 
 /// The temporary status of a recipient whose account currently refuses mail.
 const MAILBOX_DISABLED: EnhancedCode = EnhancedCode::new(4, 2, 1);
@@ -64,7 +64,7 @@ impl State {
 
         let id: MessageId = self.args.node.ids.id();
         let at = self.args.node.clock.steady();
-        let sealed = self.copy(attempt, tenant, id).await?;
+        let sealed = self.copy_text_to_tenant(attempt, tenant, id).await?;
 
         // Only the first target of an alias keeps NOTIFY=SUCCESS, so that an alias causes one success report however many targets
         // it has.
@@ -162,7 +162,7 @@ impl State {
 
     /// Copies the message's text to another tenant, with a new Received field on top. Aliases of two tenants can form a loop, so
     /// the copy fails after `smtp.max_hops` Received fields.
-    async fn copy(
+    async fn copy_text_to_tenant(
         &self,
         attempt: &DeliveryAttempt,
         tenant: TenantId,
@@ -181,10 +181,10 @@ impl State {
         writer.push(trace.as_bytes()).await?;
 
         for number in 0..attempt.spool.blob.chunks {
-            let chunk = self.chunk(attempt, number).await?;
+            let chunk = self.read_message_chunk(attempt, number).await?;
             header
                 .feed(&chunk)
-                .map_err(|error| Failure::internal(ReasonKind::Loop, LOOP, error))?;
+                .map_err(|error| Failure::internal(ReasonKind::Loop, ROUTING_LOOP, error))?;
             writer.push(&chunk).await?;
         }
         Ok(writer.seal())

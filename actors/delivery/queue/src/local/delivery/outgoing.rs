@@ -28,7 +28,7 @@ use super::{
 use crate::{attempt::truncate_for_record, provenance::original_address};
 
 /// The header fields that mail clients display, and that a reader therefore attributes to the author.
-const SHOWN_FIELDS: [&[u8]; 6] = [b"subject", b"reply-to", b"to", b"cc", b"date", b"content-type"];
+const FIELDS_SHOWN_BY_CLIENTS: [&[u8]; 6] = [b"subject", b"reply-to", b"to", b"cc", b"date", b"content-type"];
 
 impl State {
     /// Writes and signs one message that a Sieve script sends. Returns the command that queues the message, with its stored text.
@@ -43,7 +43,7 @@ impl State {
 
         let id: MessageId = node.ids.id();
         let at = node.clock.timestamp();
-        let mut spooled = self.envelope(id, attempt, decision, content);
+        let mut spooled = self.build_outgoing_envelope(id, attempt, decision, content);
         let (route, _) = route(directory, to).map_err(AttemptError::CannotSend)?;
         spooled.options.utf8 |= to.needs_utf8();
         let route = directory.snapshot().forward(
@@ -85,7 +85,8 @@ impl State {
                 let mut fields = self.compose_received_field(attempt, id, to).into_bytes();
                 // Drop Authentication-Results from an edited message. The results do not describe the new text, and the script may
                 // have forged them, so they must not get an ARC seal.
-                let kept = split_header(header).filter(|field| !(*is_edited && is_results_field(field)));
+                let kept = split_header(header)
+                    .filter(|field| !(*is_edited && is_authentication_results_field(field)));
                 fields.extend(kept.flatten());
 
                 let sign = |piece: &[u8]| signer.feed(piece);
@@ -151,7 +152,7 @@ impl State {
             if !field_values(header, b"from").eq(field_values(&before, b"from")) {
                 return Ok(());
             }
-            is_unproven |= SHOWN_FIELDS
+            is_unproven |= FIELDS_SHOWN_BY_CLIENTS
                 .iter()
                 .any(|name| !field_values(header, name).eq(field_values(&before, name)));
         }
@@ -182,7 +183,7 @@ impl State {
     }
 
     /// Builds the envelope of a script's outgoing message. The caller adds the recipient and the stored text.
-    fn envelope(
+    fn build_outgoing_envelope(
         &self,
         id: MessageId,
         attempt: &DeliveryAttempt,
@@ -268,7 +269,7 @@ fn field_values<'h>(header: &'h [u8], name: &[u8]) -> impl Iterator<Item = &'h [
         .filter_map(move |(found, value)| (found == name).then_some(value))
 }
 
-fn is_results_field(field: &[u8]) -> bool {
+fn is_authentication_results_field(field: &[u8]) -> bool {
     split_field(field).is_some_and(|(name, _)| name == b"authentication-results")
 }
 

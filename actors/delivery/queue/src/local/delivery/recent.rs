@@ -12,11 +12,11 @@ use tokio::sync::OnceCell;
 
 use super::scan::ParsedContent;
 
-const MAX_ACCOUNTS: usize = 10_000;
+const MAX_CACHED_ACCOUNTS: usize = 10_000;
 
 /// How many parsed messages are cached. The recipients of a message are due together, so few entries are enough. Most entries take
 /// some KiB, and the largest about a MiB.
-const MAX_MESSAGES: usize = 16;
+const MAX_CACHED_MESSAGES: usize = 16;
 
 /// The results of parsing a message and of extracting its features for the spam filter. The first delivery computes them, while the
 /// deliveries to other recipients wait.
@@ -42,7 +42,7 @@ impl RecentDeliveries {
     /// Remembers a delivery to an account. Returns `true` if the account was not in the cache yet.
     pub(super) fn add_account(&self, account: AccountId) -> bool {
         let mut accounts = self.accounts.lock();
-        if accounts.len() >= MAX_ACCOUNTS {
+        if accounts.len() >= MAX_CACHED_ACCOUNTS {
             accounts.clear();
         }
         accounts.insert(account)
@@ -55,7 +55,7 @@ impl RecentDeliveries {
         let shared = known.map(|(_, shared)| shared).unwrap_or_default();
 
         messages.push_front((message, shared.clone()));
-        messages.truncate(MAX_MESSAGES);
+        messages.truncate(MAX_CACHED_MESSAGES);
         shared
     }
 }

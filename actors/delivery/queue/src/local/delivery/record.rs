@@ -31,7 +31,7 @@ const MAX_OVERLOAD_PAUSES: u32 = 240;
 const MAILBOX_FULL: EnhancedCode = EnhancedCode::new(4, 2, 2);
 
 /// How often the Sieve scripts run again within one attempt, after the store has rejected their effects.
-const MAX_RERUNS: u32 = 4;
+const MAX_SCRIPT_RERUNS: u32 = 4;
 
 /// The commands in a batch, or a slice of just `command` if it is no batch.
 fn batched_commands(command: &Command) -> &[Command] {
@@ -78,7 +78,7 @@ impl State {
             return None;
         }
         self.result_builder(attempt)
-            .success_report(attempt.recipient, action)
+            .write_success_report(attempt.recipient, action)
             .await
     }
 
@@ -104,7 +104,7 @@ impl State {
 
     /// Prefetches the counters of an account that has had no mail lately, so that the store's committer thread does not wait for
     /// the disk.
-    pub(super) async fn read_ahead(&self, command: &Command) -> Result<(), ActorError> {
+    pub(super) async fn prefetch_account_counters(&self, command: &Command) -> Result<(), ActorError> {
         let node = &self.args.node;
         let account = match attempt_ending_command(command) {
             Command::Append(append) => append.account,
@@ -124,7 +124,7 @@ impl State {
     ///
     /// If the store is overloaded, the same command is kept and submitted again after a pause, because reading and parsing the
     /// message again would add to the load. A shutdown does not wait for that pause.
-    pub(super) async fn record(
+    pub(super) async fn commit_attempt_result(
         &mut self,
         ctx: &Context<Msg>,
         mut attempt: Box<DeliveryAttempt>,
@@ -133,7 +133,7 @@ impl State {
         let is_recorded = loop {
             let error = match self.args.node.propose(Command::clone(&command)).await {
                 Ok(_) => {
-                    self.log(&attempt, &command);
+                    self.log_committed_attempt(&attempt, &command);
                     break true;
                 }
                 Err(ProposeError::Overloaded) if attempt.pauses < MAX_OVERLOAD_PAUSES => {
@@ -161,7 +161,7 @@ impl State {
                 // a category.
                 (_, Rejected::TooLarge { .. }) if has_category => {
                     attempt.restrictions.no_category = true;
-                    Box::pin(self.attempt(&attempt)).await
+                    Box::pin(self.build_delivery_command(&attempt)).await
                 }
                 (Command::Batch(_), rejection) if is_for_list => match rejection {
                     // The list member's record has changed, or the attempt has already ended. The queue rereads the due index to
@@ -196,7 +196,7 @@ impl State {
         };
 
         QUEUE_ATTEMPTS_TIME.took(attempt.started.elapsed());
-        self.done(attempt.recipient, is_recorded);
+        self.report_attempt_finished(attempt.recipient, is_recorded);
         Ok(())
     }
 
@@ -240,14 +240,14 @@ impl State {
         }
 
         restrictions.reruns += 1;
-        if restrictions.reruns > MAX_RERUNS {
+        if restrictions.reruns > MAX_SCRIPT_RERUNS {
             return Err(Failure::local_error(rejection).into());
         }
-        self.attempt(attempt).await
+        self.build_delivery_command(attempt).await
     }
 
     /// Updates the metrics and writes the log line for an attempt whose command was committed.
-    fn log(&self, attempt: &DeliveryAttempt, command: &Command) {
+    fn log_committed_attempt(&self, attempt: &DeliveryAttempt, command: &Command) {
         let begun = attempt.spool.message.first_due();
         let now = self.args.node.clock.timestamp();
         let message = attempt.recipient.message;

@@ -40,7 +40,7 @@ impl State {
     /// Parses the message as mail clients will see it, with `prefix` in place of its first `replaced` bytes. The first `private`
     /// bytes of the prefix are header fields for this recipient only. If the message is a spam complaint or a DMARC or TLS report,
     /// this function also acts on it.
-    pub(super) async fn scan(
+    pub(super) async fn parse_for_recipient(
         &self,
         attempt: &DeliveryAttempt,
         prefix: &Bytes,
@@ -62,9 +62,11 @@ impl State {
             tracing::error!(target: "angarium::queue", %message, "delivery crashed repeatedly; storing the message without its summary");
             unparsed
         } else {
-            let content = self.content(attempt, prefix.slice(private..), replaced).await?;
+            let content = self
+                .parse_or_reuse_content(attempt, prefix.slice(private..), replaced)
+                .await?;
             let private_fields = prefix.slice(..private);
-            let summarize = move || unparsed.with(&content, &private_fields);
+            let summarize = move || unparsed.with_parsed_content(&content, &private_fields);
             if attempt.text.is_some() {
                 summarize()
             } else {
@@ -91,7 +93,7 @@ impl State {
     }
 
     /// Parses the message, or reuses the result from the delivery to another recipient.
-    async fn content(
+    async fn parse_or_reuse_content(
         &self,
         attempt: &DeliveryAttempt,
         fields: Bytes,
@@ -169,7 +171,7 @@ impl ParsedContent {
 }
 
 impl ParsedForRecipient {
-    fn with(mut self, content: &ParsedContent, private_fields: &[u8]) -> Self {
+    fn with_parsed_content(mut self, content: &ParsedContent, private_fields: &[u8]) -> Self {
         let found = content.outline.summarize(private_fields);
         self.may_be_complaint = content.may_be_complaint;
         self.may_be_report = content.may_be_report;

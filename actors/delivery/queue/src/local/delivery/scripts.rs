@@ -43,7 +43,7 @@ use self::{acquaintance::ProvenSender, text::PartReader};
 use super::{Args, RerunRestrictions, SpamFindings};
 use crate::{
     attempt::DueRecipient,
-    forwarded::junk::{JUNK_NOT_FORWARDED, may_get_junk},
+    forwarded::junk::{JUNK_NOT_FORWARDED, may_forward_junk_to},
     provenance::{original_address, original_arrival},
     time::QueueTime,
 };
@@ -61,7 +61,7 @@ const REPORTS_FOLDER: &str = "Reports";
 pub struct CompiledScripts(Arc<Mutex<HashMap<String, Arc<Script>>>>);
 
 impl CompiledScripts {
-    fn get(&self, source: String) -> Result<Arc<Script>, sieve::Error> {
+    fn get_or_compile(&self, source: String) -> Result<Arc<Script>, sieve::Error> {
         let lock = || self.0.lock();
         if let Some(script) = lock().get(&source) {
             return Ok(Arc::clone(script));
@@ -135,7 +135,8 @@ impl ScriptJob {
         let account = ScriptEnvironment {
             // For mail to a masked address, no sender counts as a colleague or contact. A reply that only those people get would
             // tell them who owns the masked address.
-            proven_sender: ProvenSender::of(&self, store, &spooled).filter(|_| masking.is_none()),
+            proven_sender: ProvenSender::from_verified_return_path(&self, store, &spooled)
+                .filter(|_| masking.is_none()),
             masking,
             answer_sender: directory.answer_sender(&view, self.account, self.account, &delivered_to)?,
             job: &self,
@@ -148,7 +149,7 @@ impl ScriptJob {
             source_octets: 0,
             failure: None,
         };
-        let (mut plan, header_octets) = account.run(&spooled, &owner)?;
+        let (mut plan, header_octets) = account.run_all_scripts(&spooled, &owner)?;
 
         self.ensure_inbox_copy(&view, &mut plan)?;
         self.drop_duplicate_forwarding(&view, &mut plan)?;
@@ -158,7 +159,7 @@ impl ScriptJob {
         {
             copy.mailbox = MailboxName::new(REPORTS_FOLDER)?;
         }
-        let rejection = self.reject_once(&view, &spooled, &mut plan, time.latest())?;
+        let rejection = self.drop_duplicate_rejection(&view, &spooled, &mut plan, time.latest())?;
 
         let mut copies = Vec::new();
         let mut new_mailboxes = Vec::new();
@@ -177,7 +178,7 @@ impl ScriptJob {
         }
 
         let tracked = plan.remembered.iter().map(|it| TrackedName {
-            name: self.tracked_name(&it.digest),
+            name: self.duplicate_tracking_key(&it.digest),
             expires: it.expires,
             is_new: it.is_new,
         });
@@ -194,7 +195,7 @@ impl ScriptJob {
         })
     }
 
-    fn tracked_name(&self, digest: &str) -> String {
+    fn duplicate_tracking_key(&self, digest: &str) -> String {
         format!("{}/{digest}", self.account)
     }
 }
@@ -222,7 +223,11 @@ struct ScriptEnvironment<'a> {
 impl ScriptEnvironment<'_> {
     /// Runs the global scripts and the account's scripts. Returns the actions that they have chosen, and the length of the
     /// message's header in bytes.
-    fn run(mut self, spooled: &SpoolView, owner: &EmailAddress) -> Result<(Plan, usize), Problem> {
+    fn run_all_scripts(
+        mut self,
+        spooled: &SpoolView,
+        owner: &EmailAddress,
+    ) -> Result<(Plan, usize), Problem> {
         let findings = &self.job.findings;
         let screening = &spooled.message.screening;
         let header = self.header()?;
@@ -316,7 +321,7 @@ impl ScriptEnvironment<'_> {
             .global_scripts()
             .filter(|(_, it)| is_wanted && it.stage == stage)
         {
-            match self.job.args.scripts.get(script.source.clone()) {
+            match self.job.args.scripts.get_or_compile(script.source.clone()) {
                 Ok(script) => scripts.push((format!("{name} (global)"), script)),
                 Err(error) => {
                     tracing::error!(target: "angarium::queue", name, why = %error, "a global script is invalid, and is skipped")
@@ -355,7 +360,7 @@ impl ScriptEnvironment<'_> {
         self.job
             .args
             .scripts
-            .get(source)
+            .get_or_compile(source)
             .map_err(|error| error.to_string())
     }
 
@@ -412,7 +417,7 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
             self.view,
             &TRACKED,
             self.tenant,
-            &self.job.tracked_name(digest),
+            &self.job.duplicate_tracking_key(digest),
         ));
         record.is_some_and(|record| record.expires > self.job.args.node.clock.earliest())
     }
@@ -475,7 +480,7 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
         let job = self.job;
         let arrival =
             self.value_or_record_error(original_arrival(self.view, self.tenant, job.recipient.message));
-        arrival::circumstances(
+        arrival::build_sieve_test_values(
             job.config.server.hostname.as_str(),
             arrival.as_ref(),
             &job.findings,
@@ -538,7 +543,7 @@ impl sieve::AccountAccess for ScriptEnvironment<'_> {
             (_, 0) => Ok(()),
             // Junk gets no automatic reply and causes no notification, so the outgoing mail here must be a redirect of junk.
             _ if self.job.findings.junk.is_some()
-                && !may_get_junk(&self.job.config, &args.directory.snapshot(), to) =>
+                && !may_forward_junk_to(&self.job.config, &args.directory.snapshot(), to) =>
             {
                 Err(JUNK_NOT_FORWARDED.to_owned())
             }

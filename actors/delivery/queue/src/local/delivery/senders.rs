@@ -23,7 +23,10 @@ impl State {
             ReversePath::Address(sender) => Some(sender),
             ReversePath::Null => None,
         };
-        let authors = spam::addresses_in(spam::header_of(&self.chunk(attempt, 0).await?), &["from"]);
+        let authors = spam::addresses_in(
+            spam::header_of(&self.read_message_chunk(attempt, 0).await?),
+            &["from"],
+        );
         if authors
             .iter()
             .chain(sender)

@@ -43,7 +43,7 @@ fn saved_names_keep_their_meaning() {
             "2001:db8::1",
         ),
     ] {
-        let refusal = AuthenticationRefusal::read(saved, SiteLimit::default()).unwrap();
+        let refusal = AuthenticationRefusal::from_saved_record(saved, SiteLimit::default()).unwrap();
         assert_eq!((refusal.cause, refusal.subject.as_str()), (cause, subject));
         assert_eq!(record_name("google.com", cause, subject), saved);
     }

@@ -27,7 +27,7 @@ struct SenderDomains {
 impl SenderDomains {
     /// Returns `None` for mail with a foreign author, whose DNS records the operator cannot fix. Also returns `None` for bounces
     /// and automatic replies, because any stranger can have such mail sent to a server that refuses it.
-    fn of(mail: &DueMail) -> Option<Self> {
+    fn of_own_mail(mail: &DueMail) -> Option<Self> {
         let ReversePath::Address(return_path) = &mail.return_path else {
             return None;
         };
@@ -43,14 +43,14 @@ impl SenderDomains {
         })
     }
 
-    fn blamed_for(&self, cause: RefusalCause) -> &str {
+    fn domain_blamed_for(&self, cause: RefusalCause) -> &str {
         match cause {
             RefusalCause::Spf => self.of_return_path.as_str(),
             _ => self.of_author.as_str(),
         }
     }
 
-    fn include(&self, domain: &str) -> bool {
+    fn contains_domain(&self, domain: &str) -> bool {
         self.of_return_path.as_str() == domain || self.of_author.as_str() == domain
     }
 }
@@ -65,7 +65,7 @@ impl Delivery {
         results: &[RecipientResult],
     ) -> bool {
         if results.iter().any(Result::is_ok) {
-            if !self.pool.authentication().is_empty() {
+            if !self.pool.authentication_refusals().is_empty() {
                 Box::pin(self.end_refusals(mail, lease)).await;
             }
             return false;
@@ -104,11 +104,18 @@ impl Delivery {
             return is_new && lease.has_other_servers && !may_have_arrived;
         }
 
-        if let Some(domains) = SenderDomains::of(mail) {
+        if let Some(domains) = SenderDomains::of_own_mail(mail) {
             let now = self.node.clock.timestamp();
             self.pool
-                .authentication()
-                .record_refusal(&self.node, host, cause, domains.blamed_for(cause), &reply, now)
+                .authentication_refusals()
+                .record_refusal(
+                    &self.node,
+                    host,
+                    cause,
+                    domains.domain_blamed_for(cause),
+                    &reply,
+                    now,
+                )
                 .await;
         }
         false
@@ -125,7 +132,7 @@ impl Delivery {
         let own = self.pool.own_address_text(&target.source, version_of(peer), peer);
         let now = self.node.clock.timestamp();
         self.pool
-            .authentication()
+            .authentication_refusals()
             .record_refusal(&self.node, host, RefusalCause::ReverseName, &own, reply, now)
             .await
     }
@@ -133,21 +140,21 @@ impl Delivery {
     /// After a receiving site has accepted a message, ends that site's recorded refusals of the message's domains and source
     /// address.
     async fn end_refusals(&self, mail: &DueMail, lease: &Lease) {
-        let refusals = self.pool.authentication();
-        let domains = SenderDomains::of(mail);
+        let refusals = self.pool.authentication_refusals();
+        let domains = SenderDomains::of_own_mail(mail);
         let peer = lease.connection.address;
 
-        for refusal in refusals.of_site(&lease.connection.host) {
+        for refusal in refusals.refusals_by_provider_of(&lease.connection.host) {
             let is_disproved = if refusal.is_about_address() {
                 let source = &lease.target.source;
                 refusal.subject == self.pool.own_address_text(source, version_of(peer), peer)
             } else {
                 domains
                     .as_ref()
-                    .is_some_and(|domains| domains.include(&refusal.subject))
+                    .is_some_and(|domains| domains.contains_domain(&refusal.subject))
             };
             if is_disproved {
-                refusals.end(&self.node, &refusal).await;
+                refusals.delete_refusal(&self.node, &refusal).await;
             }
         }
     }

@@ -32,7 +32,7 @@ use tokio::time::timeout;
 use super::{Delivery, DueMail, new_author::with_new_author};
 use crate::{
     forwarded::{Forwarder, ForwarderKind},
-    provenance::causing_arrival,
+    provenance::arrival_of_causing_message,
     remote::{message_text::ReplacedFirstChunks, target::Target},
     text_resolver::TextResolver,
 };
@@ -86,7 +86,7 @@ impl StoredHeaderChunks {
 impl Delivery {
     /// Decides whether to replace the From field of a forwarded message, and builds the new header. Returns `None` if the message
     /// keeps its From.
-    pub(super) async fn new_author(
+    pub(super) async fn rewrite_from_if_needed(
         &self,
         mail: &DueMail,
         forwarder: &Forwarder,
@@ -175,7 +175,7 @@ impl Delivery {
 
         let tenant = self.tenant;
         let id = mail.id;
-        let read = move |store: &Store| causing_arrival(&store.snapshot(), tenant, id);
+        let read = move |store: &Store| arrival_of_causing_message(&store.snapshot(), tenant, id);
         let Some(arrival) = self.node.try_read(read).await? else {
             return Ok(AuthorProof::Doubtful);
         };
@@ -235,7 +235,7 @@ impl Delivery {
             // the policy is.
             _ => {
                 tracing::warn!(target: "angarium::queue", message = %mail.id, "cannot look up the DMARC policy or the key of an author; taking the policy to be strict");
-                Ok(mail.rewritten().is_some() || !was_signed_by_author(mail, header))
+                Ok(mail.signed_conversion().is_some() || !was_signed_by_author(mail, header))
             }
         }
     }
@@ -259,13 +259,13 @@ fn expected_spf(return_path: &ReversePath, directory: &DirectorySnapshot) -> Spf
 /// Joins the fields that the sender checks have added with the stored header, so that our Authentication-Results field comes first.
 /// In a redirect and in a list's copy, that field is already part of the stored header. A message that a script has edited has no
 /// such field.
-fn fields_with_results(mail: &DueMail, header: &[u8]) -> Vec<u8> {
+fn header_with_authentication_results(mail: &DueMail, header: &[u8]) -> Vec<u8> {
     [&*mail.message.screening.fields, header].concat()
 }
 
 fn is_proven_without_dmarc(mail: &DueMail, header: &[u8]) -> bool {
     let screening = Screening {
-        fields: fields_with_results(mail, header).into(),
+        fields: header_with_authentication_results(mail, header).into(),
         is_checked: true,
         ..mail.message.screening.clone()
     };
@@ -274,7 +274,7 @@ fn is_proven_without_dmarc(mail: &DueMail, header: &[u8]) -> bool {
 
 /// Whether the message had a valid DKIM signature of the author's organisation when it arrived.
 fn was_signed_by_author(mail: &DueMail, header: &[u8]) -> bool {
-    let fields = fields_with_results(mail, header);
+    let fields = header_with_authentication_results(mail, header);
     let domains_of = |wanted: &'static str| {
         recorded_results(&fields).filter_map(move |(result, domain)| domain.filter(|_| result == wanted))
     };

@@ -12,14 +12,16 @@ use store::{
 };
 use tokio::time::timeout;
 
-use super::{Delivery, DeliveryProgress, DueMail, Outcome, outcomes::outcomes, pause::origin};
+use super::{
+    Delivery, DeliveryProgress, DueMail, Outcome, outcomes::outcomes_from_replies, pause::origin_of_mail,
+};
 use crate::{
     remote::{
         connection::Connection,
         pool::Lease,
         target::{NextHop, Target},
     },
-    replies::{block_texts::is_block, may_concern_connection},
+    replies::{block_texts::is_ip_block, may_be_due_to_connection_reuse},
 };
 
 /// The timeout for connecting to a domain's second server, during which other mail waits. Some domains publish a backup MX that
@@ -61,7 +63,7 @@ pub(super) fn needs_new_connection(results: &[RecipientResult]) -> bool {
     !may_have_arrived
         && results.iter().any(|result| match result {
             Err(DeliveryFailure::Unsent) => true,
-            Err(DeliveryFailure::Refused(phase, reply)) => may_concern_connection(*phase, reply),
+            Err(DeliveryFailure::Refused(phase, reply)) => may_be_due_to_connection_reuse(*phase, reply),
             _ => false,
         })
 }
@@ -92,7 +94,7 @@ pub(super) fn find_block_reply(
             Err(DeliveryFailure::Unsent) => connection.failure().to_owned(),
             _ => return None,
         };
-        if !is_block(&reply) {
+        if !is_ip_block(&reply) {
             return None;
         }
         block = Some(reply);
@@ -105,7 +107,8 @@ pub(super) fn find_block_reply(
         addresses.push(sender);
     }
     let may_be_planted = |address: &&EmailAddress| {
-        address.local().as_str().contains(char::is_whitespace) || is_block(&format!("ip {}", address.local()))
+        address.local().as_str().contains(char::is_whitespace)
+            || is_ip_block(&format!("ip {}", address.local()))
     };
     block.filter(|_| !addresses.iter().any(may_be_planted))
 }
@@ -120,7 +123,7 @@ impl Delivery {
         reply: &str,
         progress: &mut DeliveryProgress,
     ) -> bool {
-        let blocks = self.pool.blocks();
+        let blocks = self.pool.ip_blocks();
         if mail.is_caused_by_stranger {
             blocks
                 .record_refusal_of_strangers_mail(&self.node, target, host, reply)
@@ -155,7 +158,7 @@ impl Delivery {
         first.end().await;
         progress.has_other_server_failed = true;
 
-        let origin = origin(mail, progress);
+        let origin = origin_of_mail(mail, progress);
         let connecting = timeout(
             OTHER_SERVER_TIMEOUT,
             self.pool
@@ -176,7 +179,9 @@ impl Delivery {
                 .map(|(position, _)| position),
         );
         let deferred = mail.copy_with_recipients(&positions);
-        let results = self.send(&deferred, None, &mut lease, &mut progress.permit).await;
+        let results = self
+            .run_smtp_transaction(&deferred, None, &mut lease, &mut progress.permit)
+            .await;
         // The second server counts as failed only if it defers. A server that refuses this message permanently may well accept the
         // next message.
         progress.has_other_server_failed = results.iter().all(is_deferred);
@@ -187,9 +192,10 @@ impl Delivery {
         self.pool
             .learn_from_replies(&lease, &results, origin, self.config.outbound.warm_up)
             .await;
-        for (position, second) in positions
-            .into_iter()
-            .zip(outcomes(&deferred, &lease.connection, &results))
+        for (position, second) in
+            positions
+                .into_iter()
+                .zip(outcomes_from_replies(&deferred, &lease.connection, &results))
         {
             if !matches!(second, Some(Err(_)))
                 && let Some(outcome) = all.get_mut(position)

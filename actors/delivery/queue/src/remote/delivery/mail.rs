@@ -32,7 +32,7 @@ use supervision::ActorError;
 use super::{Delivery, Outcome, detours::may_use_fallback};
 use crate::{
     attempt::Failure,
-    forwarded::{Forwarder, forwarder},
+    forwarded::{Forwarder, find_forwarder},
     provenance::{original_address, read_arrival},
     remote::{message_text::ReplacedFirstChunks, routing},
     schedule::must_wait,
@@ -90,7 +90,7 @@ pub(super) struct SignedConversion {
 
 impl Delivery {
     /// Reads those of the `messages` that have due recipients in the domain, together with the domain's most recent pause.
-    pub(super) async fn read(
+    pub(super) async fn read_due_messages(
         &self,
         messages: Vec<MessageId>,
     ) -> Result<(VecDeque<DueMail>, Option<Pause>), ActorError> {
@@ -119,7 +119,7 @@ impl Delivery {
             }
 
             for mail in &mut mails {
-                mail.classify(&view, &config, &directory, tenant, time);
+                mail.fill_in_origin(&view, &config, &directory, tenant, time);
             }
             (mails, pause)
         };
@@ -136,18 +136,18 @@ impl Delivery {
 }
 
 impl DueMail {
-    pub(super) fn rewritten(&self) -> Option<&SignedConversion> {
+    pub(super) fn signed_conversion(&self) -> Option<&SignedConversion> {
         self.seven_bit.get().or(self.short_lines.get())
     }
 
     /// Our DKIM signatures of the text as it is sent. A message that gets a new From is signed separately.
     pub(super) fn signatures(&self) -> &Bytes {
-        self.rewritten()
+        self.signed_conversion()
             .map_or(&self.message.signatures, |rewritten| &rewritten.signatures)
     }
 
     pub(super) fn conversion(&self) -> Option<ConversionTarget> {
-        self.rewritten()?.conversion
+        self.signed_conversion()?.conversion
     }
 
     /// Copies the message with only the recipients at these indices of `recipients`.
@@ -178,7 +178,7 @@ impl DueMail {
 
     /// Fills in the fields that depend on who has caused the message: the sender that chooses its route, its forwarder, and whether
     /// it may use the fallback route. Does blocking reads of the store.
-    fn classify(
+    fn fill_in_origin(
         &mut self,
         view: &View,
         config: &Config,
@@ -191,8 +191,8 @@ impl DueMail {
         };
 
         self.route_sender =
-            routing::read_sender(view, config, directory, tenant, self.id, &self.message, recipient);
-        self.forwarder = forwarder(view, directory, tenant, self.id, &self.message, recipient);
+            routing::read_routing_sender(view, config, directory, tenant, self.id, &self.message, recipient);
+        self.forwarder = find_forwarder(view, directory, tenant, self.id, &self.message, recipient);
         self.is_caused_by_stranger = is_caused_by_stranger(view, tenant, self);
         self.may_use_fallback = config.outbound.fallback.is_some()
             && may_use_fallback(

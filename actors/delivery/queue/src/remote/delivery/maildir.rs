@@ -34,7 +34,7 @@ impl Delivery {
         let host = self.config.server.hostname.clone();
         let write = move |store: &Store| {
             let text = store.blob_reader(tenant, &blob);
-            let deliver = |recipient| deliver(&template, &host, (id, &message), &text, recipient);
+            let deliver = |recipient| write_to_maildir(&template, &host, (id, &message), &text, recipient);
             recipients.iter().map(deliver).map(Some).collect()
         };
 
@@ -45,7 +45,7 @@ impl Delivery {
 }
 
 /// Writes the message into one recipient's Maildir. Does blocking file I/O.
-fn deliver(
+fn write_to_maildir(
     template: &Path,
     host: &DomainName,
     (id, message): (MessageId, &SpoolMessage),

@@ -28,7 +28,7 @@ pub(super) fn with_new_author(header: &[u8], forwarder: &EmailAddress) -> Vec<u8
         let (name, value) = split_field(field).unwrap_or_default();
         match name.as_slice() {
             b"from" => old_from = old_from.or(Some(value)),
-            b"reply-to" if !names_address(value) => {}
+            b"reply-to" if !contains_address(value) => {}
             // Keep an existing Reply-To, because the author wants replies at that address.
             b"reply-to" => {
                 has_reply_to = true;
@@ -44,7 +44,7 @@ pub(super) fn with_new_author(header: &[u8], forwarder: &EmailAddress) -> Vec<u8
     let name = display_name(&describe_author(old_from.unwrap_or_default(), forwarder));
     new.extend_from_slice(format!("From: {name}<{forwarder}>\r\n").as_bytes());
     if let Some(old_from) = old_from {
-        if !has_reply_to && names_address(old_from) {
+        if !has_reply_to && contains_address(old_from) {
             new.extend_from_slice(&[b"Reply-To:", old_from].concat());
         }
         new.extend_from_slice(&[ORIGINAL_FROM, old_from].concat());
@@ -52,28 +52,28 @@ pub(super) fn with_new_author(header: &[u8], forwarder: &EmailAddress) -> Vec<u8
     new
 }
 
-fn mailboxes(value: &[u8]) -> Vec<ImapAddress> {
+fn parse_address_list(value: &[u8]) -> Vec<ImapAddress> {
     let mut addresses = field_addresses(b"from", RawText::new(value).as_bytes());
     addresses.retain(|address| matches!(address, ImapAddress::Mailbox { .. }));
     addresses
 }
 
-fn names_address(value: &[u8]) -> bool {
-    mailboxes(value)
+fn contains_address(value: &[u8]) -> bool {
+    parse_address_list(value)
         .iter()
         .any(|address| matches!(address, ImapAddress::Mailbox { host, .. } if *host != ""))
 }
 
 /// Builds the display name for the new From, such as `Fay Field (fay at far.example) via example.org`.
 fn describe_author(old_from: &[u8], forwarder: &EmailAddress) -> String {
-    let authors = mailboxes(old_from);
+    let authors = parse_address_list(old_from);
     let mut words = Vec::new();
     if let Some(first @ ImapAddress::Mailbox { name, .. }) = authors.first() {
         let name = header_value(name.as_ref().map_or(&[][..], RawText::as_bytes));
         // Remove parentheses from the name, because text in parentheses could pose as the author's address.
-        let name = sanitise(&name.replace(['(', ')'], " "));
+        let name = sanitise_display_name(&name.replace(['(', ')'], " "));
         let name = String::from_iter(name.chars().take(MAX_NAME_CHARS));
-        let address = sanitise(&first.text().unwrap_or_default());
+        let address = sanitise_display_name(&first.text().unwrap_or_default());
         if name.is_empty() || name == address {
             words.push(address);
         } else {
@@ -90,7 +90,7 @@ fn describe_author(old_from: &[u8], forwarder: &EmailAddress) -> String {
 
 /// Reduces a text to one line without invisible characters. `@` becomes " at ", because spam filters treat a foreign address in a
 /// display name as phishing.
-fn sanitise(text: &str) -> String {
+fn sanitise_display_name(text: &str) -> String {
     let text = text.replace(is_unfit, " ").replace('@', " at ");
     Vec::from_iter(text.split_whitespace()).join(" ")
 }
@@ -160,7 +160,7 @@ mod tests {
             assert_eq!(fields.len(), 3, "{new}");
             assert!(fields[0].1.is_ascii(), "{new}");
 
-            let ImapAddress::Mailbox { name, .. } = mailboxes(fields[0].1).remove(0) else {
+            let ImapAddress::Mailbox { name, .. } = parse_address_list(fields[0].1).remove(0) else {
                 panic!("{new}");
             };
             assert_eq!(

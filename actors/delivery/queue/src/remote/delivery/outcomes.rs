@@ -9,12 +9,16 @@ use super::{DueMail, Outcome};
 use crate::{
     attempt::{Cause, Failure, truncate_for_record},
     remote::connection::Connection,
-    replies::{classify_refusal, status_for_envelope},
+    replies::{classify_refusal, correct_status_if_sender_refused},
 };
 
 /// Turns the server's replies into an outcome for each recipient. If the server has accepted the message for some recipients and
 /// wants the others in a further transaction, those others stay due and are sent next. RFC 5321 §4.5.3.1.10
-pub(super) fn outcomes(mail: &DueMail, connection: &Connection, results: &[RecipientResult]) -> Vec<Outcome> {
+pub(super) fn outcomes_from_replies(
+    mail: &DueMail,
+    connection: &Connection,
+    results: &[RecipientResult],
+) -> Vec<Outcome> {
     let is_for_one = connection.target().is_lmtp || results.len() == 1;
     let is_taken = results.iter().any(Result::is_ok);
 
@@ -28,7 +32,7 @@ pub(super) fn outcomes(mail: &DueMail, connection: &Connection, results: &[Recip
             continue;
         }
 
-        let settled = outcome(
+        let settled = outcome_for_recipient(
             connection,
             &mail.return_path,
             &recipient.address,
@@ -40,7 +44,7 @@ pub(super) fn outcomes(mail: &DueMail, connection: &Connection, results: &[Recip
     outcomes
 }
 
-fn outcome(
+fn outcome_for_recipient(
     connection: &Connection,
     return_path: &ReversePath,
     recipient: &EmailAddress,
@@ -67,8 +71,12 @@ fn outcome(
             let mut failure = classify_failure(connection, error.clone(), is_for_one);
             if let (Cause::Reply { reply, .. }, ReversePath::Address(sender)) = (&failure.cause, return_path)
             {
-                failure.status =
-                    status_for_envelope(failure.status, reply, &sender.to_string(), &recipient.to_string());
+                failure.status = correct_status_if_sender_refused(
+                    failure.status,
+                    reply,
+                    &sender.to_string(),
+                    &recipient.to_string(),
+                );
             }
 
             // A refusal by the fallback route is made temporary, because the message can still go directly when the block ends. A

@@ -21,14 +21,14 @@ use crate::{
     remote::{
         shaping::retry_time_after_pause,
         target::{NO_ANSWER, Unreachable},
-        traffic::{AwaitedLimit, MailOrigin, is_whole_site},
+        traffic::{AwaitedLimit, MailOrigin, is_key_for_all_mail},
     },
     schedule::{LONGEST_RETRY, retry_wait},
     time::QueueTime,
 };
 
 /// Collects the facts about a message that decide which of a receiving site's pauses apply to it.
-pub(super) fn origin<'m>(mail: &'m DueMail, progress: &DeliveryProgress) -> MailOrigin<'m> {
+pub(super) fn origin_of_mail<'m>(mail: &'m DueMail, progress: &DeliveryProgress) -> MailOrigin<'m> {
     let domain = match &mail.return_path {
         ReversePath::Address(address) => address.domain().name(),
         ReversePath::Null => None,
@@ -60,14 +60,14 @@ impl DeliveryProgress {
     }
 
     /// Records that mail now waits for the end of a receiving site's pause, so that the queue is woken if the pause ends early.
-    pub(super) fn wait_for(&mut self, limit: AwaitedLimit) {
+    pub(super) fn note_awaited_pause(&mut self, limit: AwaitedLimit) {
         self.awaited.insert(limit.name.clone(), limit);
     }
 }
 
 impl Delivery {
     /// Whether a failure to reach a server with this message may pause the domain.
-    pub(super) fn may_pause(&self, mail: &DueMail, progress: &DeliveryProgress) -> bool {
+    pub(super) fn may_pause_domain(&self, mail: &DueMail, progress: &DeliveryProgress) -> bool {
         !mail.is_caused_by_stranger && !self.has_several_routes(progress)
     }
 
@@ -90,17 +90,18 @@ impl Delivery {
         let awaited = unreachable.awaited.as_deref();
         let pauses_domain = match (unreachable.until, awaited) {
             _ if unreachable.status.class == 5 => false,
-            (_, Some(awaited)) if !is_whole_site(&awaited.name) => false,
+            (_, Some(awaited)) if !is_key_for_all_mail(&awaited.name) => false,
             // No connection was tried: a limit that applies to all mail (a receiving site's pause, or the daily warm-up limit) was
             // in force before this message.
             (Some(_), _) => !self.has_several_routes(progress),
-            (None, _) => self.may_pause(mail, progress),
+            (None, _) => self.may_pause_domain(mail, progress),
         };
 
         if pauses_domain {
-            self.pause(&unreachable.why, unreachable.until, progress).await;
+            self.pause_domain(&unreachable.why, unreachable.until, progress)
+                .await;
             if let Some(awaited) = awaited {
-                progress.wait_for(awaited.clone());
+                progress.note_awaited_pause(awaited.clone());
             }
             return self.outcomes_during_pause(mail, &unreachable.why);
         }
@@ -110,13 +111,13 @@ impl Delivery {
                 &awaited.limit,
                 self.node.clock.timestamp(),
             ));
-            progress.wait_for(awaited.clone());
+            progress.note_awaited_pause(awaited.clone());
         }
         // Delete the expired pause record that `queue retry` has left as a marker. No new pause replaces that record, and it would
         // make the domain appear paused.
         if progress.manual_retry_marker().is_some() {
             progress.pause = None;
-            self.propose_pause(None).await;
+            self.save_domain_pause(None).await;
         }
         mail.same_outcome_for_all(Err(Failure::explained(
             unreachable.why.kind,
@@ -126,7 +127,7 @@ impl Delivery {
     }
 
     /// Pauses the domain, until the time `until` if that is given, and otherwise for the next interval of `queue.retry`.
-    pub(super) async fn pause(
+    pub(super) async fn pause_domain(
         &self,
         why: &Reason,
         until: Option<Timestamp>,
@@ -150,7 +151,7 @@ impl Delivery {
 
         tracing::info!(target: "angarium::queue", domain = %self.domain, %until, failures, %why, "paused");
         QUEUE_PAUSED.count(why.kind.name(), 1);
-        self.propose_pause(Some(Pause {
+        self.save_domain_pause(Some(Pause {
             since,
             until,
             why: Reason::new(why.kind, truncate_for_record(why.text.clone())),
@@ -159,7 +160,7 @@ impl Delivery {
         .await;
     }
 
-    pub(super) async fn propose_pause(&self, pause: Option<Pause>) {
+    pub(super) async fn save_domain_pause(&self, pause: Option<Pause>) {
         let command = PauseDomain {
             tenant: self.tenant,
             domain: self.domain.clone(),
@@ -174,7 +175,7 @@ impl Delivery {
     pub(super) fn has_expired(&self, mail: &DueMail) -> bool {
         let time = QueueTime::of(&self.node.clock);
         mail.recipients.iter().any(|(_, recipient)| {
-            time.tried_for(&mail.message, recipient, &self.config) >= self.config.outbound.expire
+            time.time_spent_trying(&mail.message, recipient, &self.config) >= self.config.outbound.expire
         })
     }
 
@@ -191,7 +192,7 @@ impl Delivery {
 
         let mut outcomes = Vec::with_capacity(mail.recipients.len());
         for (_, recipient) in &mail.recipients {
-            let tried_for = time.tried_for(message, recipient, &self.config);
+            let tried_for = time.time_spent_trying(message, recipient, &self.config);
             let must_tell_sender = tried_for >= outbound.expire
                 || (tried_for >= outbound.warn_after && needs_delay_notice(message, recipient));
             if must_tell_sender || is_misdated {

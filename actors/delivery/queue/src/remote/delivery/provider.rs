@@ -16,7 +16,7 @@ use store::{
     store::Store,
 };
 
-use super::{AttemptEnd, Delivery, DueMail, outcomes::outcomes};
+use super::{AttemptEnd, Delivery, DueMail, outcomes::outcomes_from_replies};
 use crate::{
     attempt::Failure,
     remote::{
@@ -35,17 +35,19 @@ impl Delivery {
             Ok(connection) => connection,
             Err(failure) => {
                 return AttemptEnd::Proposed(
-                    self.record(mail, mail.same_outcome_for_all(Err(failure)), false, None)
+                    self.submit_outcomes(mail, mail.same_outcome_for_all(Err(failure)), false, None)
                         .await,
                 );
             }
         };
 
         let count = mail.recipients.len();
-        let results = match self.envelope(mail, &connection).await {
+        let results = match self.prepare_envelope(mail, &connection).await {
             Ok(envelope) => {
-                connection.begin(&envelope);
-                connection.complete(count, &self.text(mail), None, permit).await
+                connection.begin_transaction(&envelope);
+                connection
+                    .complete_transaction(count, &self.message_text(mail), None, permit)
+                    .await
             }
             Err(error) => vec![Err(error); count],
         };
@@ -55,7 +57,12 @@ impl Delivery {
 
         let lacks_dsn = !connection.extensions().dsn;
         let proposed = self
-            .record(mail, outcomes(mail, &connection, &results), lacks_dsn, None)
+            .submit_outcomes(
+                mail,
+                outcomes_from_replies(mail, &connection, &results),
+                lacks_dsn,
+                None,
+            )
             .await;
         if connection.is_open() {
             connection.quit().await;

@@ -48,7 +48,7 @@ impl Delivery {
     /// the message is sent again. If the next server `lacks_dsn`, this server sends the success reports itself. RFC 3461 §5.2.2
     ///
     /// `held_until` overrides the retry schedule for a message that a receiving site's pause has kept from being tried.
-    pub(super) async fn record(
+    pub(super) async fn submit_outcomes(
         &self,
         mail: &DueMail,
         outcomes: Vec<Outcome>,
@@ -82,11 +82,11 @@ impl Delivery {
             }
             let is_delivered = matches!(settle.settlement, Settlement::Delivered { .. });
             if is_delivered && lacks_dsn && DeliveryAction::Relayed.is_wanted(recipient.options.notify) {
-                settle.accept = builder.success_report(due, DeliveryAction::Relayed).await;
+                settle.accept = builder.write_success_report(due, DeliveryAction::Relayed).await;
             }
 
             let settle = Arc::new(settle);
-            let answer = Box::pin(self.propose(&settle));
+            let answer = Box::pin(self.submit_result_command(&settle));
             proposed.push((settle, answer));
         }
         proposed
@@ -94,7 +94,7 @@ impl Delivery {
 
     /// Submits the command immediately and returns the future of its answer, so that the next message is sent while the store syncs
     /// to disk.
-    fn propose(&self, settle: &Arc<Settle>) -> impl Future<Output = Answer> + Send + use<> {
+    fn submit_result_command(&self, settle: &Arc<Settle>) -> impl Future<Output = Answer> + Send + use<> {
         let id = self.node.ids.id();
         let at = self.node.clock.timestamp();
         let first = self
@@ -116,7 +116,7 @@ impl Delivery {
             }
             answer
         };
-        self.pool.uncommitted().track(settle.message, answer)
+        self.pool.uncommitted_results().track(settle.message, answer)
     }
 
     /// Waits until the store has committed the results for a message, and notes in `summary` whether the message needs another
@@ -167,14 +167,14 @@ impl Delivery {
                 Err(error @ ProposeError::Rejected(Rejected::Stale(_))) if is_delivered => {
                     // An administrator has released the message meanwhile, which used up the attempt number. Record the delivery
                     // under the next number, so that the message is not sent again.
-                    match self.next_attempt(&settle).await {
+                    match self.read_next_attempt_number(&settle).await {
                         Some(next) if next > settle.attempt => Arc::make_mut(&mut settle).attempt = next,
                         _ => break error,
                     }
                 }
                 Err(error) => break error,
             }
-            answer = self.propose(&settle).await;
+            answer = self.submit_result_command(&settle).await;
         };
 
         if let Some(report) = settle.accept.as_ref().filter(|accept| !accept.is_sharing()) {
@@ -197,12 +197,15 @@ impl Delivery {
         false
     }
 
-    async fn next_attempt(&self, settle: &Settle) -> Option<u32> {
+    async fn read_next_attempt_number(&self, settle: &Settle) -> Option<u32> {
         let recipient = DueRecipient {
             message: settle.message,
             number: settle.recipient,
         };
-        let found = recipient.read(&self.node, self.tenant).await.ok()??;
+        let found = recipient
+            .read_queue_records(&self.node, self.tenant)
+            .await
+            .ok()??;
         found.recipient.attempts.checked_add(1)
     }
 }

@@ -33,7 +33,7 @@ use crate::{
 impl Delivery {
     /// Builds the header fields that are sent before the stored text: the ARC seal, the results of the checks, and the DKIM
     /// signatures.
-    pub(super) async fn leading_fields(
+    pub(super) async fn build_prepended_header_fields(
         &self,
         mail: &DueMail,
         target: &Target,
@@ -42,7 +42,7 @@ impl Delivery {
         let mut signatures = mail.signatures().clone();
         if let Some(forwarder) = &mail.forwarder {
             let signed = Box::pin(self.sign_as_forwarder(mail, forwarder, target)).await;
-            if let Some(new) = signed.map_err(|error| interrupted(mail, error))? {
+            if let Some(new) = signed.map_err(|error| interrupted_by_local_error(mail, error))? {
                 signatures = new;
             }
         }
@@ -54,7 +54,7 @@ impl Delivery {
         let mut seal = String::new();
         if screening.is_checked {
             let sealed = Box::pin(self.create_arc_set(mail, &signatures)).await;
-            seal = sealed.map_err(|error| interrupted(mail, error))?;
+            seal = sealed.map_err(|error| interrupted_by_local_error(mail, error))?;
         }
 
         Ok([seal.as_bytes(), &screening.fields, &signatures].concat().into())
@@ -68,7 +68,7 @@ impl Delivery {
         forwarder: &Forwarder,
         target: &Target,
     ) -> Result<Option<Bytes>, Problem> {
-        let author = self.new_author(mail, forwarder, target).await?;
+        let author = self.rewrite_from_if_needed(mail, forwarder, target).await?;
         *mail.beginning.lock() = author.as_ref().map(|author| Arc::clone(&author.beginning));
         let Some(author) = author else {
             return Ok(None);
@@ -114,7 +114,7 @@ impl Delivery {
         conversion: Option<ConversionTarget>,
     ) -> Result<Option<SignedConversion>, DeliveryFailure> {
         let hashed = self.hash_for_dkim(mail, conversion).await;
-        let Some(signer) = hashed.map_err(|error| interrupted(mail, error))? else {
+        let Some(signer) = hashed.map_err(|error| interrupted_by_local_error(mail, error))? else {
             return Ok(None);
         };
 
@@ -122,9 +122,9 @@ impl Delivery {
         if let Some(domain) = signing_domain(&mail.message.signatures) {
             let keys = self.directory.dkim_keys(&self.node, &domain).await;
             // Missing keys mean that the domain was deleted after the message was accepted. The message then goes unsigned.
-            if let Some(keys) = keys.map_err(|error| interrupted(mail, error))? {
+            if let Some(keys) = keys.map_err(|error| interrupted_by_local_error(mail, error))? {
                 let signed = keys.sign(signer, self.node.clock.timestamp());
-                signatures = signed.map_err(|error| interrupted(mail, error))?;
+                signatures = signed.map_err(|error| interrupted_by_local_error(mail, error))?;
             }
         }
 
@@ -243,7 +243,7 @@ impl Delivery {
     }
 }
 
-fn interrupted(mail: &DueMail, error: impl Display) -> DeliveryFailure {
+fn interrupted_by_local_error(mail: &DueMail, error: impl Display) -> DeliveryFailure {
     tracing::error!(target: "angarium::queue", message = %mail.id, why = %error, "cannot convert and sign a message");
     DeliveryFailure::Interrupted
 }

@@ -11,8 +11,8 @@ use store::record::reason::{Reason, ReasonKind};
 use super::{
     AttemptEnd, Delivery, DeliveryProgress, DueMail, Outcome,
     detours::{find_block_reply, needs_new_connection, needs_other_server},
-    outcomes::outcomes,
-    pause::origin,
+    outcomes::outcomes_from_replies,
+    pause::origin_of_mail,
 };
 use crate::{
     remote::{
@@ -27,14 +27,14 @@ use crate::{
 impl Delivery {
     /// Sends the message over the delivery's current connection if that is suitable. Otherwise gets a new connection, and returns
     /// [`AttemptEnd::Connected`] without sending.
-    pub(super) async fn deliver(
+    pub(super) async fn send_or_connect(
         &self,
         mail: &DueMail,
         next: Option<&DueMail>,
         target: &Target,
         progress: &mut DeliveryProgress,
     ) -> Result<Vec<Outcome>, AttemptEnd> {
-        let mail_origin = origin(mail, progress);
+        let mail_origin = origin_of_mail(mail, progress);
         let is_suitable = |lease: &mut Lease| {
             // An envelope that was pipelined must be completed, even if a pause has begun since.
             let may_send = lease.connection.has_begun || !self.pool.is_paused(lease, mail_origin);
@@ -48,7 +48,7 @@ impl Delivery {
             };
             let next = next
                 .filter(has_same_target)
-                .filter(|next| !self.pool.is_paused(&lease, origin(next, progress)));
+                .filter(|next| !self.pool.is_paused(&lease, origin_of_mail(next, progress)));
             return self.send_and_handle_replies(mail, next, lease, progress).await;
         }
 
@@ -101,9 +101,13 @@ impl Delivery {
         }
 
         let is_last = self.has_expired(mail);
-        let lease = self
-            .pool
-            .connect(target, &self.config, origin(mail, progress), is_last, None);
+        let lease = self.pool.connect(
+            target,
+            &self.config,
+            origin_of_mail(mail, progress),
+            is_last,
+            None,
+        );
         let mut is_draining = self.is_draining.clone();
         progress.lease = tokio::select! {
             lease = lease => lease?,
@@ -126,7 +130,9 @@ impl Delivery {
         progress: &mut DeliveryProgress,
     ) -> Result<Vec<Outcome>, AttemptEnd> {
         let is_reused = lease.connection.messages > 0;
-        let results = self.send(mail, next, &mut lease, &mut progress.permit).await;
+        let results = self
+            .run_smtp_transaction(mail, next, &mut lease, &mut progress.permit)
+            .await;
         if progress.permit.has_expired() || (is_reused && needs_new_connection(&results)) {
             return Err(AttemptEnd::Stopped);
         }
@@ -136,7 +142,7 @@ impl Delivery {
             .learn_from_replies(
                 &lease,
                 &results,
-                origin(mail, progress),
+                origin_of_mail(mail, progress),
                 self.config.outbound.warm_up,
             )
             .await;
@@ -157,7 +163,7 @@ impl Delivery {
         }
 
         let mut lost = session_loss_reason(connection, &results);
-        let mut outcomes = outcomes(mail, connection, &results);
+        let mut outcomes = outcomes_from_replies(mail, connection, &results);
         if lease.has_other_servers && !progress.has_other_server_failed && needs_other_server(&results) {
             Box::pin(self.try_other_server(mail, lease, &results, &mut outcomes, progress)).await;
             // Do not pause the domain while a second server answers, even if the second server has refused this message.
@@ -171,21 +177,21 @@ impl Delivery {
         if let Some(reason) = lost {
             // The recipients are deferred even though the domain is paused. If this message causes the failure, other messages must
             // come first after the pause.
-            if self.may_pause(mail, progress) {
-                self.pause(&reason, None, progress).await;
+            if self.may_pause_domain(mail, progress) {
+                self.pause_domain(&reason, None, progress).await;
                 if let Some(limit) = lowered_limit {
-                    progress.wait_for(limit);
+                    progress.note_awaited_pause(limit);
                 }
             }
         } else if progress.pause.take().is_some() {
             // The server can be reached again, so delete the domain's pause record.
-            self.propose_pause(None).await;
+            self.save_domain_pause(None).await;
         }
         Ok(outcomes)
     }
 
     /// Runs the SMTP transaction for `mail`, and pipelines the envelope of `next` behind it.
-    pub(super) async fn send(
+    pub(super) async fn run_smtp_transaction(
         &self,
         mail: &DueMail,
         next: Option<&DueMail>,
@@ -197,25 +203,25 @@ impl Delivery {
 
         // The envelope may have been sent already, pipelined behind the previous message.
         if !lease.connection.has_begun {
-            match self.envelope(mail, &lease.connection).await {
-                Ok(envelope) => lease.connection.begin(&envelope),
+            match self.prepare_envelope(mail, &lease.connection).await {
+                Ok(envelope) => lease.connection.begin_transaction(&envelope),
                 Err(error) => return vec![Err(error); count],
             }
         }
 
         let next = match next {
-            Some(next) if has_room => self.envelope(next, &lease.connection).await.ok(),
+            Some(next) if has_room => self.prepare_envelope(next, &lease.connection).await.ok(),
             _ => None,
         };
         lease
             .connection
-            .complete(count, &self.text(mail), next.as_ref(), permit)
+            .complete_transaction(count, &self.message_text(mail), next.as_ref(), permit)
             .await
     }
 
     /// Builds the arguments of MAIL and RCPT. Also prepares a conversion if the server cannot take the message as it is, and signs
     /// the message.
-    pub(super) async fn envelope(
+    pub(super) async fn prepare_envelope(
         &self,
         mail: &DueMail,
         connection: &Connection,
@@ -238,19 +244,21 @@ impl Delivery {
             || (message.options.utf8 && !offered.utf8);
         // Many clients declare 8BITMIME or SMTPUTF8 for mail that is plain ASCII. Such mail needs no conversion.
         if is_refused
-            && (self.text(mail).is_ascii().await || Box::pin(self.convert_to_seven_bit(mail)).await?)
+            && (self.message_text(mail).is_ascii().await || Box::pin(self.convert_to_seven_bit(mail)).await?)
         {
             parameters.body = BodyKind::SevenBit;
             parameters.options.utf8 = false;
         }
 
-        if mail.rewritten().is_none() && self.text(mail).has_long_lines().await? {
+        if mail.signed_conversion().is_none() && self.message_text(mail).has_long_lines().await? {
             Box::pin(self.shorten_lines(mail)).await?;
         }
 
-        let fields = self.leading_fields(mail, connection.target()).await?;
+        let fields = self
+            .build_prepended_header_fields(mail, connection.target())
+            .await?;
         // Declare SIZE only for an unchanged message, because the size after a conversion is not known.
-        if mail.rewritten().is_none() && mail.beginning.lock().is_none() {
+        if mail.signed_conversion().is_none() && mail.beginning.lock().is_none() {
             parameters.declared_size = Some(mail.blob.octets + fields.len() as u64);
         }
         *mail.fields.lock() = fields;
@@ -260,7 +268,7 @@ impl Delivery {
         Ok((parameters, recipients.collect()))
     }
 
-    pub(super) fn text<'m>(&'m self, mail: &'m DueMail) -> MessageText<'m> {
+    pub(super) fn message_text<'m>(&'m self, mail: &'m DueMail) -> MessageText<'m> {
         MessageText {
             conversion: mail.conversion(),
             beginning: mail.beginning.lock().clone(),

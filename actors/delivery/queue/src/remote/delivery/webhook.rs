@@ -50,7 +50,7 @@ const MAX_SUBJECT_BYTES: usize = 512;
 /// The length limit for a mail's text in a webhook event.
 const MAX_TEXT_CHARS: usize = 16_000;
 /// The HTTP status with which a webhook endpoint says that it wants no more events.
-const GONE: u16 = 410;
+const HTTP_GONE: u16 = 410;
 
 /// Whether a message contains an account recovery link. The account may have more rights than the webhook's owner, so the text must
 /// not be sent. Does blocking reads of the store.
@@ -65,7 +65,7 @@ fn has_recovery_link(
 
 /// Whether a message cites the Message-ID of a recovery mail. Bounces and automatic replies do that, and they may quote the
 /// recovery link.
-fn names_recovery_mail(beginning: &[u8]) -> bool {
+fn cites_recovery_mail(beginning: &[u8]) -> bool {
     memmem::find(beginning, format!("<{LINK_PROTOCOL}.").as_bytes()).is_some()
 }
 
@@ -93,7 +93,9 @@ impl Delivery {
         let failed = |what: &str| self.retry_or_hold(recipient.attempts, reason(what));
         let settlement = match self.try_webhook(id, route, mail).await {
             Ok(WebhookResult::Deleted) => {
-                return self.remove(mail, *number, reason("was deleted").text).await;
+                return self
+                    .remove_recipient(mail, *number, reason("was deleted").text)
+                    .await;
             }
             Ok(WebhookResult::Disabled(why)) => Settlement::Held {
                 why: reason(&format!("is disabled: {why}")),
@@ -139,9 +141,9 @@ impl Delivery {
         }
 
         // The branches below either return the result of the attempt, or yield the reason for disabling the webhook.
-        let reason = if self.has_feature(owner).await? {
-            match self.post(&webhook, route, mail).await? {
-                Some(GONE) => "it replied 410 Gone",
+        let reason = if self.tenant_may_use_webhooks(owner).await? {
+            match self.post_event(&webhook, route, mail).await? {
+                Some(HTTP_GONE) => "it replied 410 Gone",
                 Some(status) => return Ok(WebhookResult::Replied(status)),
                 None => return Ok(WebhookResult::Unreachable),
             }
@@ -165,13 +167,13 @@ impl Delivery {
 
     /// Whether the service plan (tier) of the tenant `owner` includes webhooks. This reads the store, because the in-memory
     /// directory may not know a new tier yet.
-    async fn has_feature(&self, owner: TenantId) -> Result<bool, Problem> {
+    async fn tenant_may_use_webhooks(&self, owner: TenantId) -> Result<bool, Problem> {
         let read = move |store: &Store| plan(&store.snapshot(), owner);
         Ok(owner == SYSTEM_TENANT || self.node.read(read).await??.has(Feature::Webhooks.word()))
     }
 
     /// Sends the HTTP request and records the attempt. Returns the HTTP status, or `None` if there was no response.
-    async fn post(
+    async fn post_event(
         &self,
         webhook: &Webhook,
         route: &WebhookRoute,
@@ -183,7 +185,7 @@ impl Delivery {
         let started = Instant::now();
         let now = self.node.clock.timestamp();
         let mut event = self
-            .with_content(route.event.clone(), mail, webhook.has_text)
+            .add_mail_content_to_event(route.event.clone(), mail, webhook.has_text)
             .await?;
         let body = event_json(&mut event, &self.directory.snapshot())
             .ok_or_else(|| Problem::failed("the event is malformed"))?;
@@ -226,7 +228,12 @@ impl Delivery {
 
     /// Adds the mail's subject to an event, and the mail's text if `has_text` is set. An event that is being resent already
     /// contains them.
-    async fn with_content(&self, mut event: Event, mail: &DueMail, has_text: bool) -> Result<Event, Problem> {
+    async fn add_mail_content_to_event(
+        &self,
+        mut event: Event,
+        mail: &DueMail,
+        has_text: bool,
+    ) -> Result<Event, Problem> {
         let tenant = self.tenant;
         let blob = mail.blob.id;
         let read = move |store: &Store| {
@@ -240,7 +247,7 @@ impl Delivery {
                 facts.subject = Some(read_subject(&beginning));
                 if has_text
                     && !has_recovery_link(store, tenant, facts.message)?
-                    && !names_recovery_mail(&beginning)
+                    && !cites_recovery_mail(&beginning)
                 {
                     facts.text =
                         Some(first_words(&beginning, MAX_TEXT_CHARS)).filter(|text| !quotes_link(text));
@@ -251,7 +258,12 @@ impl Delivery {
         self.node.read(read).await?
     }
 
-    async fn remove(&self, mail: &DueMail, recipient: RecipientNumber, why: String) -> Vec<Outcome> {
+    async fn remove_recipient(
+        &self,
+        mail: &DueMail,
+        recipient: RecipientNumber,
+        why: String,
+    ) -> Vec<Outcome> {
         let remove = Remove {
             tenant: self.tenant,
             message: mail.id,

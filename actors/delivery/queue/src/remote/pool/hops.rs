@@ -54,7 +54,7 @@ impl fmt::Display for ChosenRoute<'_> {
 impl ConnectionPool {
     /// Looks up the primary MX hosts of a domain. Skips the lookup and returns an empty list if neither a route nor the fallback
     /// depends on those hosts.
-    pub(crate) async fn mail_servers(&self, config: &Config, domain: &DomainName) -> MailServers {
+    pub(crate) async fn look_up_primary_mx_hosts(&self, config: &Config, domain: &DomainName) -> MailServers {
         let is_needed = match config.routes.get(domain.as_str()) {
             Some(route) => route.kind == config::RouteKind::Mx && config.outbound.fallback.is_some(),
             None => config.routes_by_mx() || config.outbound.fallback.is_some(),
@@ -70,7 +70,7 @@ impl ConnectionPool {
 
     /// Replaces direct delivery by the fallback route if the domain's servers block our IP address. `was_refused` says that one of
     /// those servers has just reported a block.
-    pub(crate) fn avoid_block(
+    pub(crate) fn use_fallback_if_blocked(
         &self,
         hop: NextHop,
         config: &Config,
@@ -120,12 +120,13 @@ impl ConnectionPool {
         config: &'c Config,
         facts: RouteFacts<'_>,
     ) -> Result<ChosenRoute<'c>, Reason> {
-        let servers = self.mail_servers(config, facts.domain).await;
-        let route = routing::choose(config, facts, &servers).map_err(|unreachable| unreachable.why)?;
+        let servers = self.look_up_primary_mx_hosts(config, facts.domain).await;
+        let route = routing::choose_configured_route(config, facts, &servers)
+            .map_err(|unreachable| unreachable.why)?;
 
         let hop = self
             .next_hop(config, route, facts)
-            .and_then(|hop| self.avoid_block(hop, config, route, facts, &servers, false));
+            .and_then(|hop| self.use_fallback_if_blocked(hop, config, route, facts, &servers, false));
         let is_blocked = matches!(hop, Ok(NextHop::Server(target)) if target.is_fallback);
         Ok(ChosenRoute {
             usual: route,
@@ -166,9 +167,9 @@ impl ConnectionPool {
     /// # Errors
     /// Fails with the reason for which the message would be deferred or bounced.
     pub async fn plan(&self, config: &Config, facts: RouteFacts<'_>) -> Result<Vec<String>, Reason> {
-        let servers = self.mail_servers(config, facts.domain).await;
-        let next =
-            routing::choose(config, facts, &servers).and_then(|route| self.next_hop(config, route, facts));
+        let servers = self.look_up_primary_mx_hosts(config, facts.domain).await;
+        let next = routing::choose_configured_route(config, facts, &servers)
+            .and_then(|route| self.next_hop(config, route, facts));
         let NextHop::Server(target) = next.map_err(|unreachable| unreachable.why)? else {
             return Ok(Vec::new());
         };
@@ -176,7 +177,7 @@ impl ConnectionPool {
         let connector = self
             .mail_connector(config)
             .map_err(|unreachable| unreachable.why)?;
-        let settings = target.attempt(config, false);
+        let settings = target.attempt_settings(config, false);
 
         let now = self.0.node.clock.timestamp();
         let attempt = connector

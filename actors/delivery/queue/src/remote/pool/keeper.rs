@@ -45,7 +45,7 @@ impl Actor for PoolKeeper {
     type State = State;
 
     async fn pre_start(ctx: &Context<Msg>, pool: ConnectionPool) -> Result<State, ActorError> {
-        let is_stale = match pool.load().await {
+        let is_stale = match pool.load_saved_state().await {
             Ok(()) => false,
             // Tolerate an unreachable remote database. An outage makes this node stop leading, which restarts this actor during the
             // outage.
@@ -76,12 +76,12 @@ impl Actor for PoolKeeper {
 
     async fn handle(ctx: &Context<Msg>, Msg::Sweep: Msg, state: &mut State) -> Result<(), ActorError> {
         if state.is_stale {
-            state.is_stale = state.pool.load().await.is_err();
+            state.is_stale = state.pool.load_saved_state().await.is_err();
         }
         // Check the waiting queues on every sweep, because the previous check may have failed.
         state.pool.request_waiter_check();
         if let Some(since) = Instant::now().checked_sub(IDLE_TIMEOUT) {
-            state.close(since);
+            state.close_idle_connections(since);
         }
         state.timer = ctx.after(SWEEP_INTERVAL, Msg::Sweep);
         Ok(())
@@ -89,7 +89,7 @@ impl Actor for PoolKeeper {
 
     /// Closes all idle connections at shutdown. The queues have already stopped at this point.
     async fn drain(_: &Context<Msg>, _: Instant, state: &mut State) -> Result<Drained, ActorError> {
-        state.close(Instant::now());
+        state.close_idle_connections(Instant::now());
         while state.quits.join_next().await.is_some() {}
         Ok(Drained::Now)
     }
@@ -104,8 +104,8 @@ impl Actor for PoolKeeper {
 }
 
 impl State {
-    fn close(&mut self, since: Instant) {
-        for connection in self.pool.take_unused(since) {
+    fn close_idle_connections(&mut self, since: Instant) {
+        for connection in self.pool.take_idle_connections(since) {
             self.quits.spawn("quit", connection.quit());
         }
     }

@@ -61,16 +61,16 @@ impl ConnectionPool {
     /// mail or the mail of one sending domain.
     pub(super) fn check_pauses(&self, site: &Site, origin: MailOrigin<'_>) -> Result<(), Unreachable> {
         let now = self.0.node.clock.timestamp();
-        if let Some(limit) = site.pause(now) {
+        if let Some(limit) = site.active_pause(now) {
             return Err(Unreachable::paused(site.name(), TrafficClass::All, limit));
         }
         if self.0.partial_pauses.is_empty() {
             return Ok(());
         }
 
-        for traffic in origin.partial_classes() {
+        for traffic in origin.separately_pausable_classes() {
             let shaping = Shaping::new(self.0.partial_pauses.get(&traffic.store_key_at(site.name())));
-            if shaping.pause(now).is_some() {
+            if shaping.active_pause(now).is_some() {
                 return Err(Unreachable::paused(site.name(), traffic, shaping.limit));
             }
         }
@@ -98,10 +98,10 @@ impl ConnectionPool {
         let now = node.clock.timestamp();
         let mut shaping = Shaping::new(self.0.partial_pauses.get(&name));
         // Messages that were already in flight when the pause began do not prolong the pause.
-        if shaping.pause(now).is_some() || !shaping.record_failure(begun, now, why, wants_long_pause) {
+        if shaping.active_pause(now).is_some() || !shaping.record_failure(begun, now, why, wants_long_pause) {
             return None;
         }
-        if let Some(SiteLimit { until, why, .. }) = shaping.pause(now) {
+        if let Some(SiteLimit { until, why, .. }) = shaping.active_pause(now) {
             tracing::info!(target: "angarium::outbound", site = site.name(), mail = %traffic, %until, %why, "holding back some mail for a site");
         }
         self.0.partial_pauses.insert(node, &name, shaping.limit).await;
@@ -114,7 +114,7 @@ impl ConnectionPool {
         let node = &self.0.node;
         let mut had_failed = site.record_success(node).await;
         if !self.0.partial_pauses.is_empty() {
-            for traffic in origin.partial_classes() {
+            for traffic in origin.separately_pausable_classes() {
                 let name = traffic.store_key_at(site.name());
                 had_failed |= self.0.partial_pauses.remove(node, &name).await;
             }
@@ -130,7 +130,7 @@ impl ConnectionPool {
     pub(super) async fn end_pauses(&self, site: &Site, origin: MailOrigin<'_>, retried_at: Timestamp) {
         let node = &self.0.node;
         let mut has_ended = site.end_pause(node, retried_at).await;
-        for traffic in origin.partial_classes() {
+        for traffic in origin.separately_pausable_classes() {
             let name = traffic.store_key_at(site.name());
             let mut shaping = Shaping::new(self.0.partial_pauses.get(&name));
             if shaping.end_pause(retried_at, node.clock.timestamp()) {

@@ -18,7 +18,7 @@ use super::ConnectionPool;
 use crate::{remote::target::Target, replies::RefusalCause};
 
 /// How long the result of the reverse DNS lookups for our own addresses is cached.
-const CHECK_LIFETIME: Duration = Duration::from_mins(10);
+const REVERSE_DNS_CACHE_LIFETIME: Duration = Duration::from_mins(10);
 
 /// How long mail waits for the reverse DNS lookup of our own address. Reverse zones are often delegated to servers that never
 /// answer.
@@ -66,16 +66,17 @@ impl ConnectionPool {
         // check it.
         let mut missing_in_dns = None;
         if matches!(target.server, ServerChoice::Domain(_)) && is_public(peer) {
-            missing_in_dns = Box::pin(self.check_source(&connector.private_dns, &target.source)).await;
+            missing_in_dns =
+                Box::pin(self.find_ip_version_to_avoid(&connector.private_dns, &target.source)).await;
         }
 
-        let refusals = self.authentication();
+        let refusals = self.authentication_refusals();
         let is_refused = |host: &str, version| {
             let own = self.own_address_text(&target.source, version, peer);
             refusals.was_refused_recently(host, RefusalCause::ReverseName, &own, now)
         };
         attempt.try_last(|host| {
-            if refusals.is_empty() || refusals.of_site(host).is_empty() {
+            if refusals.is_empty() || refusals.refusals_by_provider_of(host).is_empty() {
                 return missing_in_dns;
             }
             match (is_refused(host, IpVersion::V4), is_refused(host, IpVersion::V6)) {
@@ -96,7 +97,7 @@ impl ConnectionPool {
         let own = if is_public(peer) {
             self.public_address(source, version)
         } else {
-            find_version(&source.addresses, version)
+            find_address_of_version(&source.addresses, version)
         };
         match (own, version) {
             (Some(address), _) => address.to_string(),
@@ -108,9 +109,9 @@ impl ConnectionPool {
     /// The public IP address from which a mail source reaches the Internet, if that address is known.
     fn public_address(&self, source: &MailSource, version: IpVersion) -> Option<IpAddr> {
         let address = if !source.addresses.is_empty() {
-            find_version(&source.addresses, version)
+            find_address_of_version(&source.addresses, version)
         } else if self.edges().one_by_one().is_empty() {
-            find_version(&default_sources(), version)
+            find_address_of_version(&default_sources(), version)
         } else {
             None
         };
@@ -118,11 +119,11 @@ impl ConnectionPool {
     }
 
     /// Returns the IP version that a mail source should avoid because its reverse DNS is missing. The result is cached.
-    async fn check_source(&self, dns: &Resolver, source: &MailSource) -> Option<IpVersion> {
+    async fn find_ip_version_to_avoid(&self, dns: &Resolver, source: &MailSource) -> Option<IpVersion> {
         // The lock is held during the DNS lookups, so that only one delivery makes them.
         let mut checked = self.0.checked_sources.0.lock().await;
         if let Some((missing, at)) = checked.get(source)
-            && at.elapsed() < CHECK_LIFETIME
+            && at.elapsed() < REVERSE_DNS_CACHE_LIFETIME
         {
             return *missing;
         }
@@ -140,7 +141,7 @@ impl ConnectionPool {
     }
 }
 
-fn find_version(addresses: &[IpAddr], version: IpVersion) -> Option<IpAddr> {
+fn find_address_of_version(addresses: &[IpAddr], version: IpVersion) -> Option<IpAddr> {
     let mut addresses = addresses.iter().copied();
     addresses.find(|address| version_of(*address) == version)
 }

@@ -28,7 +28,7 @@ use super::ConnectionPool;
 use crate::{
     remote::{
         shaping::retry_time_after_pause,
-        traffic::{AwaitedLimit, is_whole_site},
+        traffic::{AwaitedLimit, is_key_for_all_mail},
     },
     schedule::LONGEST_RETRY,
 };
@@ -44,7 +44,7 @@ const MAX_WOKEN_RECIPIENTS: usize = 100_000;
 const MAX_CONCURRENT_COMMANDS: usize = 256;
 
 /// The sleep after each check of the waiting queues, so that one check covers all queues that have registered meanwhile.
-const REVIEW_INTERVAL: Duration = Duration::from_millis(250);
+const WAITING_QUEUE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ConnectionPool {
     /// Registers the queue of a domain to be woken if a receiving site's pause ends early. The queue's pause or deferrals must
@@ -84,7 +84,7 @@ impl ConnectionPool {
                     break;
                 }
             }
-            sleep(REVIEW_INTERVAL).await;
+            sleep(WAITING_QUEUE_CHECK_INTERVAL).await;
         }
     }
 
@@ -92,9 +92,9 @@ impl ConnectionPool {
     async fn wake_if_limit_ended(&self, waiter: &str, awaited: &SiteLimit) -> Result<(), Problem> {
         let node = &self.0.node;
         let is_outdated = awaited.until + LONGEST_RETRY < node.clock.timestamp();
-        if !is_outdated && let Some((tenant, domain, name)) = parse_waiter(waiter) {
-            let current = if is_whole_site(name) {
-                self.site(name.to_owned()).await.limit()
+        if !is_outdated && let Some((tenant, domain, name)) = parse_waiting_queue_key(waiter) {
+            let current = if is_key_for_all_mail(name) {
+                self.get_or_load_site(name.to_owned()).await.limit()
             } else {
                 self.0.partial_pauses.get(name).unwrap_or_default()
             };
@@ -102,7 +102,8 @@ impl ConnectionPool {
             if !has_ended {
                 return Ok(());
             }
-            self.wake(tenant, domain, awaited.clone()).await?;
+            self.make_waiting_mail_due(tenant, domain, awaited.clone())
+                .await?;
         }
 
         // Delete the registration only if it is unchanged, because the queue may wait for a new pause by now.
@@ -112,11 +113,16 @@ impl ConnectionPool {
         Ok(())
     }
 
-    async fn wake(&self, tenant: TenantId, domain: DomainName, awaited: SiteLimit) -> Result<(), Problem> {
+    async fn make_waiting_mail_due(
+        &self,
+        tenant: TenantId,
+        domain: DomainName,
+        awaited: SiteLimit,
+    ) -> Result<(), Problem> {
         let node = &self.0.node;
         let now = node.clock.timestamp();
         let commands = node
-            .try_read(move |store| waking_commands(&store.snapshot(), tenant, domain, &awaited, now))
+            .try_read(move |store| build_retry_now_commands(&store.snapshot(), tenant, domain, &awaited, now))
             .await?;
 
         for part in commands.chunks(MAX_CONCURRENT_COMMANDS) {
@@ -138,7 +144,7 @@ impl ConnectionPool {
 }
 
 /// Splits the key of a waiting queue into its tenant, its domain and the store key of the pause for which the queue waits.
-fn parse_waiter(waiter: &str) -> Option<(TenantId, DomainName, &str)> {
+fn parse_waiting_queue_key(waiter: &str) -> Option<(TenantId, DomainName, &str)> {
     let (tenant, rest) = waiter.split_once(' ')?;
     let (domain, name) = rest.split_once(' ')?;
     let tenant = TenantId::new(tenant.parse().ok()?);
@@ -148,7 +154,7 @@ fn parse_waiter(waiter: &str) -> Option<(TenantId, DomainName, &str)> {
 
 /// Builds the commands that make a domain's mail due now, if that mail waits for the end of a receiving site's pause. Mail that a
 /// server has deferred for another reason keeps its retry time. Does blocking reads of the store.
-fn waking_commands(
+fn build_retry_now_commands(
     view: &View,
     tenant: TenantId,
     domain: DomainName,

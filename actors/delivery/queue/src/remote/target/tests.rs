@@ -19,7 +19,7 @@ fn find_unspent(settings: &str, message: u8, spent: &str) -> Result<NextHop, Unr
         message: MessageId::new(Id::from_bytes([message; 16])),
     };
     let servers = Ok(vec!["mx1.eu.provider.example".to_owned()]);
-    let route = crate::remote::routing::choose(&config, facts, &servers)?;
+    let route = crate::remote::routing::choose_configured_route(&config, facts, &servers)?;
     NextHop::find(&config, route, facts, &|source| source.name.as_str() == spent)
 }
 

@@ -3,7 +3,7 @@
 use runtime::clock::Clock;
 
 use super::*;
-use crate::schedule::{is_waiting, read_due_in};
+use crate::schedule::{is_wait_running, read_due_recipients_in_snapshot};
 
 #[tokio::test]
 async fn a_leader_without_a_lease_does_not_send_the_final_dot() {
@@ -56,7 +56,7 @@ async fn the_mail_of_all_members_is_read_in_turn() {
             test.accept(&["a"]).await;
         }
     }
-    let mut cursor = due_since(&test.fixture, DEFAULT_TENANT, &domain(), Timestamp::EPOCH);
+    let mut cursor = due_cursor_since(&test.fixture, DEFAULT_TENANT, &domain(), Timestamp::EPOCH);
     let (view, now) = (test.fixture.store.snapshot(), test.fixture.clock.timestamp());
     let mut read = |limit| {
         let (rows, _) = cursor.read(&view, now, limit).unwrap();
@@ -74,7 +74,7 @@ async fn mail_from_a_node_whose_clock_has_jumped_is_due() {
     fixture.accept(fixture.account, now, later).await;
     let misdated = fixture.accept(fixture.account, later, later).await;
     let (view, time) = (fixture.store.snapshot(), QueueTime::certain(now));
-    let page = read_due_in(
+    let page = read_due_recipients_in_snapshot(
         &view,
         true,
         &fixture.config,
@@ -91,7 +91,7 @@ async fn mail_from_a_node_whose_clock_has_jumped_is_due() {
 fn a_message_stays_held_back_if_the_clock_of_its_node_is_ahead() {
     let (now, hour) = (Clock::system().timestamp(), Duration::from_secs(3600));
     let arrived = now + Duration::from_secs(30);
-    assert!(is_waiting(arrived, arrived + hour, now));
-    assert!(!is_waiting(arrived, arrived, now));
-    assert!(!is_waiting(now + hour, now + 2 * hour, now));
+    assert!(is_wait_running(arrived, arrived + hour, now));
+    assert!(!is_wait_running(arrived, arrived, now));
+    assert!(!is_wait_running(now + hour, now + 2 * hour, now));
 }

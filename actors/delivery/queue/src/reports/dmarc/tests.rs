@@ -21,7 +21,7 @@ async fn counts_are_reported_to_those_who_agree() {
     let (client, checked) = ([192, 0, 2, 1].into(), forged("a.plain").await);
     for messages in [2, 1] {
         (0..messages).for_each(|_| args.kind.count(&checked, client, Policy::Reject));
-        args.save(1).await.unwrap();
+        args.save_counts(1).await.unwrap();
     }
     let (mail, text) = first_report(&fixture, &config, &args).await;
     assert_eq!(mail.recipients[0].address.to_string(), "reports@c.plain");
@@ -54,15 +54,15 @@ async fn floods_are_bounded_in_memory_and_in_the_store() {
             .count(&checked, number.to_be_bytes().into(), Policy::Reject);
     }
     assert!(args.kind.0.lock().domains["a.x"].rows.len() < 5000);
-    args.save(1).await.unwrap();
-    for number in 0..2 * MAX_REPORTS {
+    args.save_counts(1).await.unwrap();
+    for number in 0..2 * MAX_REPORTS_PER_INTERVAL {
         args.kind.count(
             &forged(&format!("d{number}.x")).await,
             [192, 0, 2, 1].into(),
             Policy::Reject,
         );
     }
-    args.save(1).await.unwrap();
+    args.save_counts(1).await.unwrap();
     let saved = all_saved(&fixture.store.snapshot(), &DMARC_COUNTS, SYSTEM_TENANT, None, 999).unwrap();
-    assert_eq!(saved.rows.len(), 1 + MAX_REPORTS);
+    assert_eq!(saved.rows.len(), 1 + MAX_REPORTS_PER_INTERVAL);
 }

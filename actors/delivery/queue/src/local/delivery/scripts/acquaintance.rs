@@ -20,7 +20,11 @@ pub(super) struct ProvenSender<'a> {
 
 impl<'a> ProvenSender<'a> {
     /// Returns `None` unless SPF, DKIM or a login has verified the return path. Mail that skipped the checks counts as unverified.
-    pub(super) fn of(job: &'a ScriptJob, store: &'a Store, spooled: &'a SpoolView) -> Option<Self> {
+    pub(super) fn from_verified_return_path(
+        job: &'a ScriptJob,
+        store: &'a Store,
+        spooled: &'a SpoolView,
+    ) -> Option<Self> {
         let message = &spooled.message;
         let ReversePath::Address(address) = &message.reverse_path else {
             return None;

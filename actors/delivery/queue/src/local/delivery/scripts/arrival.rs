@@ -13,7 +13,11 @@ const JUNK_PERCENT: u8 = 50;
 /// spam.
 const PERCENT_PER_POINT: f64 = 10.0;
 
-pub(super) fn circumstances(host: &str, arrival: Option<&Arrival>, findings: &SpamFindings) -> Circumstances {
+pub(super) fn build_sieve_test_values(
+    host: &str,
+    arrival: Option<&Arrival>,
+    findings: &SpamFindings,
+) -> Circumstances {
     let probability = spam::probability_at_delivery(findings.private_fields.as_bytes());
     let mut percent = probability.map(|probability| (100.0 * probability) as u8);
     percent = percent.max(
@@ -126,7 +130,7 @@ mod tests {
                 ..Arrival::new(Timestamp::EPOCH)
             };
             let junk = is_junk.then(String::new);
-            let found = circumstances(
+            let found = build_sieve_test_values(
                 "mx",
                 Some(&arrival),
                 &SpamFindings {

@@ -19,7 +19,7 @@ impl ScriptJob {
         if plan.sent.is_empty() {
             return Ok(());
         }
-        let Some(to) = self.forwarding_of(view, self.account)? else {
+        let Some(to) = self.read_forwarding_target(view, self.account)? else {
             return Ok(());
         };
         let Some(target) = self.args.directory.snapshot().account(&to.lookup_key()) else {
@@ -27,7 +27,7 @@ impl ScriptJob {
         };
         // Keep the forwarding if this account stores no copy and the target forwards too. Two accounts that forward to each other
         // must not both rely on the other's copy.
-        if plan.stored.is_empty() && self.forwarding_of(view, target)?.is_some() {
+        if plan.stored.is_empty() && self.read_forwarding_target(view, target)?.is_some() {
             return Ok(());
         }
 
@@ -43,7 +43,11 @@ impl ScriptJob {
         Ok(())
     }
 
-    fn forwarding_of(&self, view: &View, account: AccountId) -> Result<Option<EmailAddress>, Problem> {
+    fn read_forwarding_target(
+        &self,
+        view: &View,
+        account: AccountId,
+    ) -> Result<Option<EmailAddress>, Problem> {
         let rules = mail_rules(view, self.args.tenant, account)?.rules;
         Ok(rules.iter().find_map(|rule| match &rule.action {
             RuleAction::Forward { to, .. } => EmailAddress::parse_utf8(to).ok(),

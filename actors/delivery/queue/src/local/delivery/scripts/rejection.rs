@@ -15,7 +15,7 @@ use super::ScriptJob;
 impl ScriptJob {
     /// Drops the mail of a Sieve `reject` action if another member of the alias has already rejected the message. Otherwise returns
     /// the record to save, which keeps the other members from sending a second rejection.
-    pub(super) fn reject_once(
+    pub(super) fn drop_duplicate_rejection(
         &self,
         view: &View,
         spooled: &SpoolView,
