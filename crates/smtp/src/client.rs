@@ -137,7 +137,7 @@ pub enum ClientError {
     /// queue.
     #[error("the server could not prove its identity in the log-in")]
     LoginUnproven,
-    /// The server was too slow.
+    /// The server did not reply, or did not read our data, before the timeout.
     #[error("timed out")]
     TimedOut,
     /// The connection was lost.

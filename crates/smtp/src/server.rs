@@ -328,8 +328,8 @@ impl<R> SmtpServer<R> {
         self.greet();
     }
 
-    /// Continues from this checkpoint after a crash of the caller. `is_interrupted` says that the crash happened in
-    /// [`SmtpServer::receive`] or while an event was answered. The caller then passes the same input again.
+    /// Continues the session from this saved copy of its state after a crash of the caller. `is_interrupted` says that the crash
+    /// happened in [`SmtpServer::receive`] or while an event was answered. The caller then passes the same input again.
     ///
     /// The command that caused the crash is refused. The rest of a message is discarded, and at its end [`SmtpEvent::BodyLost`]
     /// asks the caller whether the message had been accepted. A SASL exchange in progress fails.
@@ -361,7 +361,7 @@ impl<R> SmtpServer<R> {
         self.expected == Expected::Command && !self.lines.is_skipping()
     }
 
-    /// Whether the next line is a response of SASL.
+    /// Whether the client's next line is its response to a SASL challenge.
     pub const fn is_authenticating(&self) -> bool {
         matches!(self.expected, Expected::SaslResponse { .. })
     }
@@ -386,7 +386,7 @@ impl<R> SmtpServer<R> {
         self.hello.as_ref()
     }
 
-    /// The transaction, from MAIL to the reply to its message.
+    /// The mail transaction in progress, if any. It lasts from MAIL until the final reply to the message.
     pub const fn transaction(&self) -> Option<&MailTransaction<R>> {
         self.transaction.as_ref()
     }

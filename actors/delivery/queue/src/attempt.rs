@@ -34,14 +34,14 @@ const LOCAL_ERROR: EnhancedCode = EnhancedCode::new(4, 3, 0);
 /// Identifies one recipient of a queued message whose next delivery attempt is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct DueRecipient {
-    /// The id of the message in the spool.
+    /// The id of the queued message.
     pub message: MessageId,
     /// The recipient's index in the message's envelope, counted from 0.
     pub number: RecipientNumber,
 }
 
 impl DueRecipient {
-    /// Reads the spool records of the message and of this recipient. Returns `None` if the recipient has left the queue.
+    /// Reads the stored queue records of the message and of this recipient. Returns `None` if the recipient has left the queue.
     pub(crate) async fn read_queue_records(
         self,
         node: &Node,

@@ -64,7 +64,7 @@ pub(crate) struct ResultCommandBuilder<'r> {
     pub(crate) directory: &'r Directory,
     /// The settings, for the retry schedule and the expiry of mail.
     pub(crate) config: &'r Config,
-    /// The tenant whose spool holds the messages.
+    /// The tenant whose queue holds the messages.
     pub(crate) tenant: TenantId,
     /// The supervision path of the delivering actor, which is recorded in the message's trail (delivery history).
     pub(crate) actor: &'r str,

@@ -129,7 +129,7 @@ fn alias_expands_to(directory: &DirectorySnapshot, alias: &EmailAddress, target:
 
 /// The kind of forwarded mail whose last delivery attempt has failed.
 pub(crate) enum FailedForward {
-    /// The message failed while this forwarder was passing it on.
+    /// Delivery failed while this alias, account or mailing list was forwarding the message.
     Of(Forwarder),
     /// The message is a returned copy: its redirect had failed earlier, and now its delivery back into the redirecting account has
     /// failed too.

@@ -1,8 +1,8 @@
-//! The local queue: decides when the local recipients in the spool are tried, and which delivery actor handles each recipient.
+//! The local queue: decides when the queued mail for local recipients is tried, and which delivery actor handles each recipient.
 //!
 //! Supervised by `/tenants/<tenant>/queues/local` (permanent), which restarts the delivery actors together with the queue. If the
-//! queue dies, its list of due recipients is lost and is read again from the due index. A delivery that finished in the meantime is
-//! not repeated: the store returns the first result.
+//! queue dies, its list of due recipients is lost and is read again from the index of due recipients. A delivery that finished in
+//! the meantime is not repeated: the store returns the first result.
 //!
 //! Where nodes share databases, each node has a local queue for the messages in its [share](runtime::share).
 //!
@@ -55,7 +55,8 @@ const STORE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The actor messages that the local queue handles.
 pub enum Msg {
-    /// New mail was accepted into the spool. This notification may be lost without harm, because the due index lists the mail too.
+    /// New mail was accepted and stored for delivery. This notification may be lost without harm, because the queue also finds the
+    /// mail in the store's index of due recipients.
     Accepted(Vec<Arc<Spooled>>),
     /// A recipient was deferred and becomes due at this time. This notification may be lost without harm.
     Deferred(Timestamp),
@@ -75,12 +76,12 @@ pub enum Msg {
         /// Whether the store has recorded the result of the attempt. If not, the recipient is still due.
         is_recorded: bool,
     },
-    /// Notifications about new mail may have been lost, or this node's share of the work has changed. The queue reads the due index
-    /// again.
+    /// Notifications about new mail may have been lost, or the set of messages that this cluster node delivers has changed. The
+    /// queue reads the index of due recipients again.
     Missed,
-    /// The queue's timer has fired: it is time to read the due index.
+    /// The queue's timer has fired: it is time to look in the store for recipients that are due.
     Read,
-    /// The background read of the due index has finished, with this page of due recipients.
+    /// The background task that looks for due recipients in the store has finished, and has found this batch of them.
     Due(DuePage),
 }
 
@@ -99,14 +100,15 @@ pub struct Args {
     pub limits: Limits,
     /// The supervisor under which the queue starts its delivery actors.
     pub deliveries: Dynamic<LocalDelivery>,
-    /// Tells whether other actors, such as open mailboxes, still need the tenant's branch of the supervision tree.
+    /// Tells whether other actors, such as open mailboxes, still need the tenant's actors to keep running. An idle queue stops
+    /// those actors otherwise.
     pub is_branch_used: Arc<dyn Fn() -> bool + Send + Sync>,
 }
 
 /// The actor that assigns the due local recipients of one tenant to delivery actors.
 pub struct LocalQueue;
 
-/// The state of the local queue actor. After a restart it is rebuilt from the due index.
+/// The state of the local queue actor. After a restart it is rebuilt from the index of due recipients.
 pub struct State {
     args: Args,
     window: ActiveWindow,
@@ -114,7 +116,7 @@ pub struct State {
     deliveries: HashMap<u32, Option<Address<delivery::Msg>>>,
     /// The maximum number of delivery actors. Actors with a higher number stop after their current attempt.
     workers: u32,
-    /// Whether the last read of the due index found no mail at all, due now or later, and no mail has arrived since.
+    /// Whether the last read of the index of due recipients found no mail at all, due now or later, and no mail has arrived since.
     is_idle: bool,
     is_reading: bool,
     /// Whether more recipients are due than fit into `window`, the bounded set of recipients that the queue holds in memory.
@@ -383,7 +385,7 @@ impl State {
         }
     }
 
-    /// Reads the due index in a background task, which sends the result as [`Msg::Due`].
+    /// Reads the index of due recipients in a background task, which sends the result as [`Msg::Due`].
     fn start_reading_due_recipients(&mut self, ctx: &Context<Msg>) {
         if self.is_reading {
             self.has_more = true;

@@ -164,7 +164,7 @@ pub struct MailingListHeld {
     /// Address of the list
     #[schemars(extend("format" = "list"))]
     address: Arg<EmailAddress>,
-    /// Number of posts (default: 1000)
+    /// List at most this many posts (default: 1000)
     limit: Option<usize>,
 }
 

@@ -18,7 +18,7 @@ pub(crate) fn original_address(recipient: &SpoolRecipient) -> EmailAddress {
     EmailAddress::parse_utf8(&recipient.original).unwrap_or_else(|_| recipient.address.clone())
 }
 
-/// Reads from a message's trail (delivery history) how the message came into the spool. Does blocking reads of the store.
+/// Reads from a message's trail (delivery history) how the message came into the queue. Does blocking reads of the store.
 pub(crate) fn read_arrival(
     view: &View,
     tenant: TenantId,

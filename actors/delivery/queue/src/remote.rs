@@ -1,7 +1,7 @@
 //! The queue for one remote domain: hands the domain's due messages to deliveries, which share this server's connection pool.
 //!
 //! Supervised by `/tenants/<tenant>/queues/remote`, where the scheduler starts the queue. The queue stops when nothing is due.
-//! Deliveries are tasks of the queue and die with it; the due messages are then read from the spool again. Only a message whose
+//! Deliveries are tasks of the queue and die with it; the due messages are then read from the store again. Only a message whose
 //! text the other server had received completely may arrive twice.
 //!
 //! Each webhook has such a queue too, whose name ends in `.webhook.invalid`.
@@ -76,11 +76,11 @@ use crate::{
     time::{MAX_CLOCK_OFFSET, QueueTime},
 };
 
-/// How many recipients are read from the due index at once.
+/// How many due recipients are read from the store at once.
 const READ_PAGE_SIZE: usize = 500;
 
-/// How many forwarded messages the queue skips in search of submitted mail. Beyond this number, it reads on only as forwarded
-/// messages are sent.
+/// How many forwarded messages the queue skips in search of submitted mail. Once this many wait in memory, the queue reads further
+/// due mail only after some of them have been sent.
 const MAX_SKIPPED_FORWARDED_MESSAGES: usize = 100_000;
 
 /// The maximum number of messages in one delivery task. With more, other queues would wait longer for their turn at the same
@@ -101,12 +101,13 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The actor messages that the queue of a remote domain handles.
 pub enum Msg {
-    /// Recipients may be due from this position of the due index onwards, or anywhere in the index for `None`. This notification
-    /// may be lost without harm.
+    /// Tells the queue to look for due mail, from this position onwards in the store's index of due recipients, or in the whole
+    /// index for `None`. This notification may be lost without harm.
     Wake(Option<DueCursor>),
-    /// Sent by the queue's own timer as soon as the actor can receive messages, to begin the first read of the due index.
+    /// Sent by the queue's own timer as soon as the actor can receive messages, to begin the first read of the index of due
+    /// recipients.
     Start,
-    /// The background read of the due index has finished, with these due messages.
+    /// The background task that looks for due mail in the store has finished, and has found these messages.
     Due(DueMessages),
     /// A delivery has got its connection, so the next delivery may start and wait for another connection.
     Connected,
@@ -116,20 +117,22 @@ pub enum Msg {
     End,
 }
 
-/// The result of one read of a remote domain's due index.
+/// The messages for one remote domain that one read of the store has found to be due.
 #[derive(Default)]
 pub struct DueMessages {
     messages: Vec<MessageId>,
     has_more: bool,
-    /// The position in the due index at which the next read continues.
+    /// The position in the index of due recipients at which the next read continues.
     rest: DueCursor,
     /// The domain's current pause, if any. During a pause, `messages` lists only mail that may need a delay notice or a bounce.
     pause: Option<Pause>,
 }
 
-/// For each remote queue that is starting, the position in the due index at which it begins to read. Clones share the same map.
+/// For each remote queue that is starting, the position in the index of due recipients at which it begins to read. Clones share the
+/// same map.
 ///
-/// Reading from the beginning is slow, because the index has a tombstone there for each delivered recipient.
+/// Reading from the beginning is slow, because the index has a tombstone (the database's marker for a deleted key) there for each
+/// delivered recipient.
 #[derive(Clone, Default)]
 pub struct StartCursors(Arc<Mutex<HashMap<DomainName, DueCursor>>>);
 
@@ -152,7 +155,8 @@ pub struct Args {
     pub tenant: TenantId,
     /// The domain of the recipients. The queue fails to start if this is not a valid domain name.
     pub domain: String,
-    /// Tells the queue where to begin reading the due index. Without an entry for its domain, the queue reads from the beginning.
+    /// Tells the queue where to begin reading the index of due recipients. Without an entry for its domain, the queue reads from
+    /// the beginning.
     pub starts: StartCursors,
     /// Gives access to the store, the clock, the id generator and the thread pool.
     pub node: Node,
@@ -165,15 +169,17 @@ pub struct Args {
 /// The actor that delivers one tenant's due mail to one remote domain or webhook.
 pub struct RemoteQueue;
 
-/// The state of a remote domain's queue actor. After a restart the state is rebuilt from the spool.
+/// The state of a remote domain's queue actor. After a restart the state is rebuilt from the queued mail in the store.
 pub struct State {
     args: Args,
     domain: DomainName,
     /// The queue's path in the supervision tree, which is recorded in the trails (delivery histories) of messages.
     path: Arc<str>,
-    /// The due messages of [`Lane::Main`] that no delivery task has taken yet.
+    /// The due messages that users have submitted or that are not classified yet ([`Lane::Main`]), and that no delivery task has
+    /// taken yet.
     waiting: WaitingMessages,
-    /// The due messages of [`Lane::Forwarded`] that no delivery task has taken yet.
+    /// The due messages that are forwarded or otherwise caused by outsiders ([`Lane::Forwarded`]), and that no delivery task has
+    /// taken yet.
     forwarded: WaitingMessages,
     /// The messages that delivery tasks are working on now.
     active: HashSet<MessageId>,
@@ -185,11 +191,12 @@ pub struct State {
     /// bounce.
     has_late: bool,
     is_reading: bool,
-    /// Whether the due index may have due recipients that the queue has not read yet.
+    /// Whether the store may have due recipients that the queue has not read yet.
     has_more: bool,
-    /// The position in the due index at which the next read continues.
+    /// The position in the index of due recipients at which the next read continues.
     rest: DueCursor,
-    /// Set after a delivery that could not record its results. The timer makes the queue read the domain's whole due index again.
+    /// Set after a delivery that could not record its results. The timer makes the queue read all of the domain's due recipients
+    /// from the store again.
     retry: Option<Timer>,
     is_draining: watch::Sender<bool>,
     /// Publishes reloaded settings to the deliveries that wait for a connection.
@@ -309,7 +316,7 @@ impl State {
         }
     }
 
-    /// A cursor over all of the domain's recipients in the due index.
+    /// A cursor over all of the domain's entries in the store's index of due recipients.
     fn cursor_over_all(&self) -> DueCursor {
         due_cursor_since(&self.args.node, self.args.tenant, &self.domain, Timestamp::EPOCH)
     }
@@ -320,22 +327,23 @@ impl State {
     }
 
     /// Starts a new run of the queue for mail that was announced after [`Msg::End`]. The current run stops before it could read
-    /// that mail, which would otherwise wait for the scheduler's next read of the due index.
+    /// that mail, which would otherwise wait for the scheduler's next read of the index of due recipients.
     fn restart_for_new_mail(&self, ctx: &Context<Msg>, due: Option<DueCursor>) {
         let due = due.unwrap_or_else(|| self.cursor_over_all());
         self.args.starts.add(&self.domain, due);
         ctx.address().start();
     }
 
-    /// Handles the result of a read of the due index: messages that the queue does not know yet are added to the main waiting list
-    /// ([`Lane::Main`]).
+    /// Handles the result of a read of the index of due recipients: messages that the queue does not know yet are added to the main
+    /// waiting list ([`Lane::Main`]).
     fn add_due_messages(&mut self, due: DueMessages) {
         self.is_reading = false;
         self.pause = due.pause;
         self.has_more |= due.has_more;
 
-        // Wake-ups may have changed `self.rest` during the read. Merge those positions into the cursor that the read has returned,
-        // not the reverse: only the returned cursor knows which partition of the index is read next (round robin).
+        // Notifications of new mail may have changed `self.rest`, the position for the next read of due mail, while this read was
+        // running. Merge those positions into the cursor that the read has returned, not the reverse: only the returned cursor
+        // knows which partition of the index is read next (round robin).
         let woken = mem::replace(&mut self.rest, due.rest);
         self.rest.merge(woken);
 
@@ -368,7 +376,7 @@ impl State {
             self.waiting_list(lane).connecting.set(false);
         }
 
-        // The domain is paused or its servers are busy, so nothing can be sent now. The messages stay in the spool, where a later
+        // The domain is paused or its servers are busy, so nothing can be sent now. The messages stay in the store, where a later
         // read finds them.
         if summary.is_paused || (summary.is_crowded && lane == Lane::Main) {
             self.waiting.clear();
@@ -378,8 +386,8 @@ impl State {
             self.rest.merge(self.cursor_over_all());
             return;
         }
-        // Only forwarded mail has to wait for the busy servers, so submitted mail continues. The scheduler's next read of the due
-        // index finds the forwarded mail again.
+        // Only forwarded mail has to wait for the busy servers, so submitted mail continues. The scheduler's next read of the index
+        // of due recipients finds the forwarded mail again.
         if summary.is_crowded {
             self.forwarded.clear();
             return;
@@ -407,7 +415,7 @@ impl State {
         }
     }
 
-    /// Does the work that is possible now: starts deliveries, reads more of the due index, or starts the idle timeout.
+    /// Does the work that is possible now: starts deliveries, reads more due mail from the store, or starts the idle timeout.
     fn start_pending_work(&mut self, ctx: &Context<Msg>) {
         if *self.is_draining.borrow() {
             return;
@@ -473,7 +481,7 @@ impl State {
         });
     }
 
-    /// Reads the due index in a task, which sends [`Msg::Due`].
+    /// Reads the index of due recipients in a task, which sends [`Msg::Due`].
     fn start_reading_due_messages(&mut self, ctx: &Context<Msg>) {
         if self.is_reading {
             return;
@@ -563,7 +571,7 @@ fn read_due_messages(
         ),
     };
 
-    // The due index has one row for each recipient, so a message can appear several times in a row.
+    // The index of due recipients has one row for each recipient, so a message can appear several times in a row.
     let mut messages: Vec<_> = rows.into_iter().map(|row| row.message).collect();
     messages.dedup();
     Ok(DueMessages {

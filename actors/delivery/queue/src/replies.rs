@@ -43,8 +43,8 @@ pub(crate) enum Scope {
     Recipient,
     /// The refusal concerns the domain of the return path or of the From address.
     SenderDomain,
-    /// The refusal concerns this server's IP address, or its login at a smart host. Only this scope may pause a whole receiving
-    /// site.
+    /// The refusal concerns this server's IP address, or its login at a smart host. Only such a refusal may pause all mail to a
+    /// provider.
     ServerAddress,
 }
 
@@ -250,7 +250,8 @@ pub(crate) fn asks_for_long_pause(reply: &str) -> bool {
     reply.contains("[TSS04]")
 }
 
-/// The scope to assume for a refusal in this phase of the session, if its text is not understood.
+/// What a refusal in this phase of the SMTP session is assumed to object to (such as one recipient, or the message), if its text is
+/// not understood.
 const fn narrowest_scope(phase: ClientPhase) -> Scope {
     use ClientPhase::{Greeting, Handshake, Hello, Login, Recipient, StartTls};
 

@@ -98,7 +98,7 @@ pub struct Args<K> {
 /// The actor that saves counts and sends the daily TLS or DMARC reports.
 pub struct DailyReporter<K>(PhantomData<K>);
 
-/// The state of a daily reporter actor: its arguments, and the timer for its next round.
+/// The state of a daily reporter actor: its arguments, and the timer that makes it save its counts and send reports again.
 pub struct State<K> {
     args: Args<K>,
     timer: Timer,

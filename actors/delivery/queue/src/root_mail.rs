@@ -8,7 +8,8 @@ use store::record::{
 
 use crate::{attempt::Failure, provenance::original_address};
 
-/// The status of mail for root while no receiver is configured. It is temporary, so that delivery is retried. RFC 3463 §3.2
+/// The enhanced status code of mail for root while nobody is configured to get that mail. It is temporary, so that delivery is
+/// retried. RFC 3463 §3.2
 const NO_RECEIVER: EnhancedCode = EnhancedCode::new(4, 1, 1);
 
 /// The temporary failure of a delivery attempt while no receiver is configured for root's mail.

@@ -41,8 +41,8 @@ const MAX_RECIPIENTS_CHECKED_FOR_CLOCK_ERROR: usize = 10_000;
 /// may have jumped while they arrived.
 const MAX_AGE_CHECKED_FOR_CLOCK_ERROR: Duration = Duration::from_secs(10 * 60);
 
-/// Builds a cursor over a domain's due index from `since` onwards, for the mail that any current member of the cluster has
-/// accepted. The mail of former members is found when the scheduler reads the index.
+/// Builds a cursor over a domain's entries in the index of due recipients, from `since` onwards, for the mail that any current
+/// member of the cluster has accepted. The mail of former members is found when the scheduler reads the index.
 pub(crate) fn due_cursor_since(
     node: &Node,
     tenant: TenantId,
@@ -108,8 +108,8 @@ fn longest_wait(config: &Config, queue: &Destination) -> Duration {
     longest.mul_f64(1.0 + RETRY_JITTER)
 }
 
-/// Reads up to `limit` due recipients of a queue. If the due index is damaged, scans the whole spool instead. Does blocking reads
-/// of the store.
+/// Reads up to `limit` due recipients of a queue. If the store's index of them is damaged, scans all queued mail instead. Does
+/// blocking reads of the store.
 pub(crate) fn read_due_recipients(
     store: &Store,
     config: &Config,
@@ -166,7 +166,8 @@ pub(crate) fn read_due_recipients_in_snapshot(
     Ok(page)
 }
 
-/// A search of the due index for at most `limit` recipients of a queue. Its methods do blocking reads of the store.
+/// A search for at most `limit` recipients of a queue in the store's index of due recipients. Its methods do blocking reads of the
+/// store.
 ///
 /// The index is ordered by wall-clock time. Where a wrong clock may have made the index misleading, the recipients' own records
 /// decide.
@@ -229,7 +230,7 @@ impl DueSearch<'_> {
     }
 
     /// Reads the due recipients while the system clock is ahead. Scheduled mail then seems due too early, and is filtered out so
-    /// that it does not crowd other mail out of the page.
+    /// that it does not crowd other mail out of the limited result.
     fn read_without_scheduled(&self) -> Result<DuePage, StoreError> {
         let now = self.time.system();
         let seemingly_due = due_rows(
@@ -258,7 +259,7 @@ impl DueSearch<'_> {
         Ok(page)
     }
 
-    /// Adds rows to a page up to the limit, and notes in the page whether rows were left over.
+    /// Adds due recipients to the result `page` up to the search's limit, and notes in `page` whether more were left over.
     fn fill_page(&self, page: &mut DuePage, mut rows: impl Iterator<Item = DueRow>) {
         let room = self.limit.saturating_sub(page.rows.len());
         page.rows.extend(rows.by_ref().take(room));
@@ -278,7 +279,8 @@ impl DueSearch<'_> {
     }
 }
 
-/// A timer that tells a queue actor when to read the due index. It fires at the earliest of the times that were requested.
+/// A timer that tells a queue actor when to look in the store for due recipients. It fires at the earliest of the times that were
+/// requested.
 pub(crate) struct ReadTimer {
     clock: Clock,
     /// When the timer fires, in monotonic time. With wall-clock time, an expired timer would seem to be running after the clock was

@@ -66,7 +66,7 @@ enum Obstacle {
     /// The mail is from the address of a connected (external) account, and the organisation has turned off sending through
     /// providers.
     ProviderTurnedOff,
-    /// The mail is from a masked address, and the organisation has turned off masked addresses.
+    /// The mail is from a masked address (a private alias), and the organisation has turned off masked addresses.
     MasksTurnedOff,
     /// The sender was banned from sending after the mail was scheduled.
     SendingBanned,
@@ -358,7 +358,7 @@ fn loss_of_access(view: &View, tenant: TenantId, id: AccountId) -> Result<Option
     }
 }
 
-/// Reads the header section of a message in the spool. Does blocking reads of the store.
+/// Reads the header section of a queued message. Does blocking reads of the store.
 fn read_header(
     store: &Store,
     view: &View,

@@ -1,7 +1,7 @@
 //! The scheduler: starts a queue actor for each remote domain that has due mail, taking the domains in turn.
 //!
-//! Supervised by `/tenants/<tenant>/queues` (permanent). The scheduler reads the domains in the due index at its start and then
-//! periodically, so nothing is lost when it dies. Notifications about new mail only make delivery start sooner.
+//! Supervised by `/tenants/<tenant>/queues` (permanent). The scheduler reads the domains in the index of due recipients at its
+//! start and then periodically, so nothing is lost when it dies. Notifications about new mail only make delivery start sooner.
 
 use std::{
     collections::HashMap,
@@ -37,14 +37,14 @@ pub const MAX_QUEUES: usize = 256;
 const MAX_REMEMBERED_PAUSED_DOMAINS: usize = 16_384;
 
 /// With more running queues than this, some queues may have given up because too many waited for the same servers. The scheduler
-/// then reads the due index more often.
+/// then reads the index of due recipients more often.
 const CROWDED_QUEUE_COUNT: usize = 64;
 
 /// The wait before the scheduler looks again for domains whose queues could not be started or had to give up.
 const READ_INTERVAL_WHEN_CROWDED: Duration = Duration::from_secs(1);
 
-/// After a read of the due index, the scheduler rests this many times as long as the read took. With many domains it therefore uses
-/// about 5 % of a thread.
+/// After a read of the index of due recipients, the scheduler rests this many times as long as the read took. With many domains it
+/// therefore uses about 5 % of a thread.
 const IDLE_TO_READ_TIME_RATIO: u32 = 20;
 
 /// The actor messages that the scheduler handles.
@@ -55,13 +55,13 @@ pub enum Msg {
     Paused(DomainName, Timestamp),
     /// Notifications from the store were lost, so any domain may have new mail.
     Missed,
-    /// The scheduler's timer has fired: it is time to read the due index.
+    /// The scheduler's timer has fired: it is time to look in the store for domains with due mail.
     Read,
-    /// The background read of the due index has finished, and found these domains.
+    /// The background task that looks for domains with due mail has finished, and has found these domains.
     Found(DueDomains),
 }
 
-/// The result of one search of the due index for remote domains with due mail.
+/// The result of one search of the store for remote domains with due mail.
 #[derive(Default)]
 pub struct DueDomains {
     due: Vec<DomainPlace>,
@@ -88,17 +88,17 @@ pub struct Args {
     pub node: Node,
     /// The supervisor under which the scheduler starts one queue actor for each remote domain.
     pub queues: Dynamic<RemoteQueue>,
-    /// Tells each starting queue where in the due index to begin reading.
+    /// Tells each starting queue where in the index of due recipients to begin reading.
     pub starts: StartCursors,
-    /// The scheduler sets this flag while there is mail for other servers, due now or later. The flag keeps the tenant's branch of
-    /// the supervision tree running.
+    /// The scheduler sets this flag while there is mail for other servers, due now or later. The flag keeps the tenant's actors
+    /// from being stopped as idle.
     pub has_mail: Arc<AtomicBool>,
 }
 
 /// The actor that starts the queues of one tenant's remote domains.
 pub struct Scheduler;
 
-/// The state of the scheduler actor. After a restart the state is rebuilt from the due index.
+/// The state of the scheduler actor. After a restart the state is rebuilt from the index of due recipients.
 pub struct State {
     args: Args,
     /// The last domain whose queue was started. The next search continues after this domain (round robin).
@@ -107,9 +107,10 @@ pub struct State {
     /// queues that can send.
     pauses: HashMap<DomainName, Timestamp>,
     is_reading: bool,
-    /// Whether a notification about mail has arrived since the last read of the due index began.
+    /// Whether a notification about mail has arrived since the last read of the index of due recipients began.
     is_notified: bool,
-    /// The due index is not read again before this time, which limits the load of reading. Lost notifications override the limit.
+    /// The index of due recipients is not read again before this time, which limits the load of reading. After notifications about
+    /// new mail were lost, the index is read earlier all the same.
     rest_until: Timestamp,
     timer: ReadTimer,
     reader: Tasks,
@@ -122,7 +123,7 @@ impl Actor for Scheduler {
     type State = State;
 
     async fn pre_start(ctx: &Context<Msg>, args: Args) -> Result<State, ActorError> {
-        // Assume that there is mail until the first read of the due index shows otherwise.
+        // Assume that there is mail until the first read of the index of due recipients shows otherwise.
         args.has_mail.store(true, Relaxed);
         let now = args.node.clock.timestamp();
         Ok(State {
@@ -156,8 +157,8 @@ impl Actor for Scheduler {
 }
 
 impl State {
-    /// Starts the queue of a domain whose mail is due. If the mail is due later or the domain is paused, plans a read of the due
-    /// index for that time.
+    /// Starts the queue of a domain whose mail is due. If the mail is due later or the domain is paused, plans a search for due
+    /// mail at that time.
     fn handle_due(&mut self, ctx: &Context<Msg>, domain: DomainName, due: Timestamp) {
         self.is_notified = true;
         self.args.has_mail.store(true, Relaxed);
@@ -181,7 +182,8 @@ impl State {
             self.pauses.insert(domain.clone(), until);
         }
 
-        // When a pause has ended, all of the domain's older mail may be due, so read its due index from the beginning.
+        // When a pause has ended, all of the domain's older mail may be due, so read the domain's due recipients from the
+        // beginning.
         let is_over = until <= self.args.node.clock.timestamp();
         let due = if is_over { Timestamp::EPOCH } else { until };
         self.handle_due(ctx, domain, due);
@@ -221,7 +223,7 @@ impl State {
         self.args.queues.count() > CROWDED_QUEUE_COUNT
     }
 
-    /// Reads the due index in a task, which sends [`Msg::Found`].
+    /// Reads the index of due recipients in a task, which sends [`Msg::Found`].
     fn start_reading_due_domains(&mut self, ctx: &Context<Msg>) {
         if self.is_reading {
             return self.schedule_read_after(ctx, READ_INTERVAL_WHEN_CROWDED);

@@ -94,7 +94,7 @@ impl QueueTime {
         self.system.max(self.steady)
     }
 
-    /// Whether the system clock has jumped ahead of the steady time.
+    /// Whether the system clock has jumped ahead of the steady time (which ignores clock jumps).
     #[must_use]
     pub fn is_ahead(self) -> bool {
         self.system > self.steady
@@ -114,7 +114,8 @@ impl QueueTime {
         lead(self).abs_diff(lead(earlier)) > CLOCK_READ_TOLERANCE.as_millis()
     }
 
-    /// Whether [`Self::for_hold`] returns the same time for every scheduled message.
+    /// Whether all scheduled messages are compared with the same current time, so that [`Self::for_hold`] need not be called for
+    /// each. That may not be so after a clock has jumped.
     #[must_use]
     pub fn is_same_for_all_holds(self) -> bool {
         !self.is_behind() && self.set_back.is_none()

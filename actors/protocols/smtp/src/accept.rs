@@ -274,7 +274,7 @@ impl SmtpSession {
 
         sealed.headline.aliases = recipients_by_alias(&spooled.recipients, &self.directory());
         // A sender with an account here can read the delivery history of their own message, so that history must not show which
-        // account is behind a masked recipient.
+        // account is behind a recipient's masked address (an alias that hides the real one).
         if spooled.arrival.login.is_some() {
             sealed
                 .headline
@@ -430,8 +430,8 @@ impl SmtpSession {
 
             for (address, route) in &recipient.route {
                 let is_new = match route {
-                    // Do not remove a masked address as a duplicate of another address of the same account: that would tell the
-                    // sender who owns the masked address.
+                    // Do not remove a masked address (an alias that hides the real one) as a duplicate of another address of the
+                    // same account: that would tell the sender who owns the masked address.
                     Route::Local(_) if directory.tenant_of_mask(address).is_some() => {
                         seen_addresses.insert(address.lookup_key())
                     }

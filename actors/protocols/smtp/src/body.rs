@@ -48,13 +48,14 @@ pub(super) struct IncomingMessage {
     pub(super) signer: Option<MessageSigner>,
     /// Verifies the DKIM signatures of a message from an untrusted client.
     pub(super) verifier: Option<Box<MessageVerifier>>,
-    /// Collects spam signals from a message of an untrusted client.
+    /// Applies the built-in spam scoring rules to a message of an untrusted client.
     pub(super) examiner: Option<Box<Examiner>>,
     /// Removes forged header fields from a message of an untrusted client.
     cleaner: Option<HeaderCleaner>,
     /// The domain of From in a submitted message.
     pub(super) author: Option<DomainName>,
-    /// The authors of a submitted message, which decide whether it is sent from a masked address.
+    /// The authors of a submitted message, which decide whether it is sent from a masked address (an alias that hides the real
+    /// one).
     pub(super) authorship: Option<Authorship>,
     /// A copy of the header section. It is kept only for a post to a mailing list, and for mail from an untrusted client that is
     /// forwarded to another server.
@@ -83,8 +84,8 @@ impl CollectedHeader {
 }
 
 impl IncomingMessage {
-    /// Filters and stores the next piece of the text. For a submitted message, the call that completes the header returns the
-    /// addresses in From and Sender.
+    /// Filters and stores the next bytes of the message text that the client has sent. For a submitted message, the call that
+    /// completes the header returns the addresses in From and Sender.
     async fn write(&mut self, bytes: &Bytes, hostname: &str) -> Result<Option<Claims>, WriteFailure> {
         let repaired = self
             .header_end
@@ -156,7 +157,7 @@ impl IncomingMessage {
     }
 }
 
-/// Why a message is refused.
+/// Why an incoming message is refused while its text is being stored.
 enum WriteFailure {
     /// The content of the message is unacceptable, for the reason in this reply.
     Text(SmtpReply),

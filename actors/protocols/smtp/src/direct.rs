@@ -32,7 +32,8 @@ const FEED_CHUNK_BYTES: usize = 64 << 10;
 /// The value of [`Refused::command`] when the message text was refused, rather than a command.
 const COMMAND_NAME_FOR_MESSAGE_TEXT: &str = "the message";
 
-/// Builds the session [`Parts`] of the first listener for a protocol, or returns `None` if there is no such listener.
+/// Builds the settings and services ([`Parts`]) for SMTP sessions of the first listener for a protocol, or returns `None` if there
+/// is no such listener.
 type MakeParts = dyn Fn(&Config, Protocol) -> Option<Parts> + Send + Sync;
 
 /// A factory for the settings and services ([`Parts`]) of a listener's SMTP sessions. With it, administrative commands can run a
@@ -46,7 +47,7 @@ pub struct DirectMail {
     pub login: Option<Login>,
     /// The address of the client, unless it is on this machine.
     pub peer: Option<IpAddr>,
-    /// The name that the session gets in EHLO.
+    /// The client's host name, which is passed to the session in the simulated EHLO command.
     pub client: &'static str,
     /// The envelope sender, as in MAIL FROM.
     pub from: ReversePath,
@@ -262,7 +263,8 @@ impl DirectMail {
         self.begin_transaction_in(session, extensions, settings).await
     }
 
-    /// Begins a transaction for a mail client, whose message is treated as by [`Self::send_answer`].
+    /// Begins a transaction for a mail client that says which message it is replying to. As with [`Self::send_answer`], a reply to
+    /// mail for a masked address (a private alias) is sent from that address.
     ///
     /// # Errors
     /// Fails if the sender is refused, or if a recipient is refused temporarily.

@@ -130,7 +130,7 @@ pub struct Parts {
     pub proxies: Vec<Network>,
     /// The longest time for which a client may schedule a message ahead (FUTURERELEASE). Zero turns scheduling off.
     pub max_hold: Duration,
-    /// The limits of header sections.
+    /// The limits that the header section of an incoming message must stay within.
     pub header: HeaderLimits,
     /// The domain name of this server, which is appended to the recipient `postmaster` if that has no domain.
     pub home: DomainName,

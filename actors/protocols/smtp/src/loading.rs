@@ -46,7 +46,7 @@ impl SmtpSession {
         }
     }
 
-    /// Whether all aliases and identities of the message's tenant are known.
+    /// Whether all aliases and send-as addresses of the message's tenant have been loaded into the in-memory directory.
     pub(super) fn is_tenant_loaded(&self) -> bool {
         self.directory().is_loaded(self.tenant())
     }

@@ -86,7 +86,7 @@ impl SmtpSession {
         InputKind::Envelope(stage, input.clone())
     }
 
-    /// Notes the id of a message whose text begins.
+    /// Remembers the id of a message whose text begins to arrive, for the log line about its acceptance or refusal.
     pub(super) fn remember_message_for_log(&mut self, id: Option<MessageId>) {
         if let Some(incoming) = &mut self.attempt.incoming {
             incoming.id = id;

@@ -125,8 +125,8 @@ impl SmtpSession {
         ))
     }
 
-    /// Whether the client may send from this address: its own, one of its identities, or the null reverse-path. A restricted
-    /// credential may allow fewer. A client without a login may use any address.
+    /// Whether the client may send from this address: its own, one of its send-as addresses (identities), or the null reverse-path.
+    /// A restricted credential may allow fewer. A client without a login may use any address.
     pub(super) fn may_send_as(&self, reverse_path: &ReversePath) -> bool {
         let Some(login) = self.login() else {
             return true;

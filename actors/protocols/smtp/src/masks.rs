@@ -172,7 +172,8 @@ impl SmtpSession {
             let reason = format!("Cannot send from {mask}, or answer its mail: {}", problem.message);
             return Err(SmtpReply::new("550 5.7.1", &reason));
         }
-        // Wait until the tenant is loaded, because an alias that is not loaded yet would not be hidden in the text.
+        // Defer the message until all of the tenant's addresses are loaded into memory. An alias of the user that is not loaded yet
+        // would stay in the text, and reveal who is behind the masked address.
         if !self.is_tenant_loaded() {
             return Err(directory_loading_reply());
         }
@@ -276,7 +277,7 @@ impl SmtpSession {
     }
 }
 
-/// Removes the real address from the envelope of a masked message.
+/// Removes the user's real address from the envelope of a message that is sent from a masked address.
 pub(super) fn mask_envelope(spooled: &mut Spooled, mask: EmailAddress) {
     if spooled.reverse_path != ReversePath::Null {
         spooled.reverse_path = ReversePath::Address(mask);
@@ -292,7 +293,7 @@ pub(super) fn mask_envelope(spooled: &mut Spooled, mask: EmailAddress) {
     }
 }
 
-/// Refuses a message that would show who is behind a mask. X.6.0: "other or undefined media error". RFC 3463 §3.7
+/// Refuses a message that would show who is behind a masked address. X.6.0: "other or undefined media error". RFC 3463 §3.7
 fn masking_refusal(reason: &str) -> SmtpReply {
     SmtpReply::new("554 5.6.0", reason)
 }

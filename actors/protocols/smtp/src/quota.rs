@@ -52,8 +52,9 @@ enum QuotaState {
 impl SmtpSession {
     /// Refuses a recipient if none of the accounts behind its address has room for the message.
     pub(super) async fn check_quota(&mut self, tenant: TenantId, routes: &Routes) -> Result<(), SmtpReply> {
-        // Do not refuse a logged-in mail client, which would give up the whole message if one recipient were refused. The copy
-        // for the full mailbox waits in the queue instead. `sendmail` is refused, because it keeps the mail in its own spool.
+        // Do not refuse a logged-in mail client, which would give up the whole message if one recipient were refused. The copy for
+        // the full mailbox waits in the queue instead. `sendmail` is refused, because it keeps the refused mail in its own queue on
+        // disk.
         if self.login().is_some() && self.parts.local_user.is_none() {
             return Ok(());
         }

@@ -288,7 +288,8 @@ impl SmtpSession {
         for (address, route) in &mut routes {
             if let Route::Local(account) = *route {
                 *route = Route::Tenant(tenant);
-                // Keep a masked address as it is, because the sender's tenant must not learn which account is behind it.
+                // Keep a masked address (an alias that hides the real one) as it is, because the sender's tenant must not learn
+                // which account is behind it.
                 if let Some(own) = directory.address(account)
                     && directory.tenant_of_mask(address).is_none()
                 {

@@ -19,7 +19,8 @@ impl SmtpSession {
         Access::FULL
     }
 
-    /// Whether the client's credential allows this sender. The account must be allowed to use the address too.
+    /// Whether the restriction of the client's password or token allows this sender address. Whether the account may use the
+    /// address is checked separately.
     pub(super) fn credential_allows(&self, sender: &ReversePath) -> bool {
         let access = self.credential_access();
         match sender {

@@ -27,7 +27,8 @@ impl SmtpSession {
         self.screen_sender_with(self.parts.screener.as_deref(), sender)
     }
 
-    /// Like [`Self::screen_sender`], with the screener as a parameter, because a session without a connection does not keep one.
+    /// Like [`Self::screen_sender`], but with the sender checks (`screener`) as a parameter, because a session without a
+    /// connection, as in a dry run, has none of its own.
     pub(super) fn screen_sender_with(
         &self,
         screener: Option<&Screener>,

@@ -10,7 +10,7 @@ use message::{
 use search::draft_outline;
 use smtp::{SmtpReply, reply::table};
 
-/// The limits of header sections, from the configuration.
+/// Reads from the configuration the limits that the header section of an incoming message must stay within.
 #[must_use]
 pub fn header_limits(config: &config::Config) -> HeaderLimits {
     HeaderLimits {
@@ -62,8 +62,8 @@ impl TextFilter {
         }
     }
 
-    /// Filters the next piece of the text. Returns the bytes to store, and the addresses in From and Sender once the header of a
-    /// submitted message is complete. The error is the reply that refuses the message.
+    /// Filters the next bytes of the message text. Returns the bytes to store, and the addresses in From and Sender once the header
+    /// of a submitted message is complete. The error is the reply that refuses the message.
     pub(super) fn feed(&mut self, bytes: &Bytes) -> Result<(Bytes, Option<Claims>), SmtpReply> {
         self.gauge.feed(bytes).map_err(header_limit_reply)?;
         let Some(converter) = &mut self.converter else {

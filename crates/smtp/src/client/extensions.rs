@@ -27,10 +27,10 @@ pub struct ServerExtensions {
 impl ServerExtensions {
     pub(super) fn parse(reply: &ServerReply) -> Self {
         let mut offered = Self::default();
-        // The first line is the name of the server.
+        // Skip the first line of the EHLO reply, which has the server's name and no extension.
         for line in reply.lines().skip(1) {
             let line = line.to_ascii_uppercase();
-            // Old servers write `AUTH=LOGIN`.
+            // Split at `=` too, because old servers write `AUTH=LOGIN` instead of `AUTH LOGIN`.
             let mut words = line.split([' ', '=']).filter(|word| !word.is_empty());
             match words.next().unwrap_or_default() {
                 "PIPELINING" => offered.pipelining = true,

@@ -21,7 +21,7 @@ pub const MAX_REPLY: usize = 64 << 10;
 /// The most text that is kept of a reply, in bytes. Lines that do not fit are left out.
 pub const MAX_TEXT: usize = 4096;
 
-/// A reply, which is cheap to clone. RFC 5321 §4.2
+/// An SMTP reply that another server has sent. It is cheap to clone. RFC 5321 §4.2
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerReply {
     /// The reply code, 200 to 599.
@@ -67,7 +67,7 @@ impl fmt::Display for ServerReply {
     }
 }
 
-/// Why the connection cannot be used any more.
+/// Why a server's reply cannot be read. The connection cannot be used after such an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum ReplyError {
     /// The code is not from 200 to 599, or a web server has answered.

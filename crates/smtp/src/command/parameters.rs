@@ -74,7 +74,7 @@ pub(super) fn parse_recipient_parameters(
             (b"NOTIFY", Some(value)) if syntax.settings.dsn => {
                 set_once(&mut options.notify, Notify::parse(value))?
             }
-            // RFC 6533 §3: ORCPT can be UTF-8 after SMTPUTF8.
+            // The original recipient (ORCPT) may contain UTF-8 if MAIL had the parameter SMTPUTF8. RFC 6533 §3
             (b"ORCPT", Some(value)) if syntax.settings.dsn && (syntax.is_utf8 || value.is_ascii()) => {
                 set_once(&mut options.original, OriginalRecipient::parse(value))?;
             }

@@ -39,7 +39,7 @@ pub(super) struct MessageBody {
 pub(super) enum BodyState {
     /// The caller is storing the text under this id.
     Open(MessageId),
-    /// The text is discarded, and the client gets this reply.
+    /// The message is refused: its text is discarded, and the client gets this reply.
     Refused(SmtpReply),
     /// The code that stores the text has crashed. The rest of the text is discarded, and at its end [`SmtpEvent::BodyLost`] asks
     /// whether the message had been accepted before the crash.

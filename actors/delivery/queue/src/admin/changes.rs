@@ -2,8 +2,8 @@
 //! the server crashes or the administrator interrupts a command, the finished changes stay, and running the command again changes
 //! the remaining messages.
 //!
-//! `reroute` takes a domain and not a host, so that the spool need not store a port, TLS settings and a password. For a one-off
-//! destination, configure a route for an unused name, such as `rescue.invalid`.
+//! `reroute` takes a domain and not a host, so that a queued message need not store a port, TLS settings and a password. For a
+//! one-off destination, configure a route for an unused name, such as `rescue.invalid`.
 
 use std::collections::HashSet;
 
@@ -377,7 +377,8 @@ impl QueueChange {
     /// Applies the action to the recipients of one message. Returns remarks about the recipients that could not be changed.
     async fn apply_to_message(self, queued: QueuedMessage) -> Result<Vec<String>, Problem> {
         if let (Action::Release, Ok(running)) = (&self.action, self.context.running()) {
-            // Reset the message's crash count, or its earlier crashes would make the queue hold it again.
+            // Reset the count of delivery crashes that this message has caused. Otherwise the queue would put the message on hold
+            // again.
             running.forgive(crash_count_key(queued.id));
             let has_crashed = queued.recipients.iter().any(|(_, recipient)| {
                 matches!(&recipient.state, RecipientState::Held { why, .. } if why.kind == ReasonKind::Crashed)
@@ -456,7 +457,8 @@ impl QueueChange {
                     .map(Some);
             }
             (Action::Hold, _) => (Settlement::Held { why }, None),
-            // The recipient is already due and waits only for its domain's pause, which is ended separately.
+            // The recipient is already due and waits only because delivery to its whole domain is paused. That pause is ended
+            // separately.
             (Action::Release | Action::Retry, RecipientState::Due(due))
                 if *due <= now && scheduled.is_none() =>
             {

@@ -97,8 +97,8 @@ impl Operation for QueueDomains {
     }
 }
 
-/// Builds rows for the listing of the supervision tree: one row for each remote domain that has waiting mail, with the reason why
-/// the domain's queue actor is not running.
+/// Builds rows for the administrator's listing of actors (the supervision tree): one row for each remote domain that has waiting
+/// mail, with the reason why the domain's queue actor is not running.
 ///
 /// # Errors
 /// Fails if the store cannot be read.
@@ -124,8 +124,8 @@ pub async fn idle_queues(context: &AdminContext) -> Result<Vec<ActorRow>, Proble
 /// A remote domain that has waiting mail, according to the store's index of recipients by the time of their next attempt (the due
 /// index).
 struct WaitingDomain {
-    /// The tenant's name as it appears in the paths of actors. The field `tenant` has the name for display instead, and only if the
-    /// server has several tenants.
+    /// The tenant's name as it appears in the paths of actors. The name for display is in the field `tenant`, which is set only if
+    /// the server has several tenants.
     branch: String,
     tenant: Option<String>,
     domain: DomainName,

@@ -1,4 +1,4 @@
-//! Finds out from the supervision tree what a queue is doing with a message.
+//! Finds out what a queue is doing with a message right now, by inspecting the running queue and delivery actors.
 
 use std::time::Duration;
 
@@ -89,7 +89,8 @@ impl QueueState {
 
         let is_idle = |row: &Row| row.phase == Phase::Idle;
         if running.tree_to(branch, 0).iter().all(is_idle) {
-            // An idle tenant counts as running, because its actors are started as soon as the message is due.
+            // The actors of an idle tenant are stopped, but its queue counts as running, because they are started as soon as the
+            // message is due.
             return Self::Running {
                 is_busy: false,
                 waiting: 0,

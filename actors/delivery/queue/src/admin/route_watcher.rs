@@ -44,7 +44,8 @@ const CHECKSUM_KEY_PREFIX: &str = "route/";
 /// The pseudo route name for the settings that affect all routes. No real route can have this name.
 const OUTBOUND_PSEUDO_ROUTE: &str = "[outbound]";
 
-/// The wait before mail is retried after a change, so that attempts on the old routes can record their failures first.
+/// The wait before mail is retried after a change of the routes, so that delivery attempts that still use the old routes can record
+/// their failures first.
 const RETRY_DELAY_AFTER_CHANGE: Duration = Duration::from_secs(1);
 
 /// The wait before the routes are compared again after a store error.
@@ -56,7 +57,8 @@ const MESSAGES_PER_BATCH: usize = 256;
 /// The actor that retries waiting mail after its route has changed. It handles no actor messages, and works in background tasks.
 pub struct RouteWatcher;
 
-/// The state of the [`RouteWatcher`] actor: its background tasks for routes and for edges.
+/// The state of the [`RouteWatcher`] actor: the background tasks that retry mail after a route has changed, and after an edge (a
+/// front proxy) has reconnected.
 pub struct State {
     context: AdminContext,
     routes: Tasks,
@@ -108,13 +110,15 @@ enum RouteCheckTrigger {
     Reload,
 }
 
-/// The changes to routes, credential files or edges that may let waiting mail succeed now.
+/// The changes to routes, credential files or connections to edges (front proxies that lend us their IP address) that may let
+/// waiting mail succeed now.
 #[derive(Clone)]
 struct RouteChanges {
     config: Arc<Config>,
     /// The names of the routes that were added, changed or removed.
     names: BTreeSet<String>,
-    /// Whether a password file or a CA certificate file may have been corrected.
+    /// Whether a password file or a CA certificate file may have been corrected, because the settings were reloaded and name such a
+    /// file.
     may_have_new_files: bool,
     /// Whether the connection to an edge (a rented server that lends us its public IP address) has just been established.
     has_new_link: bool,
@@ -320,8 +324,8 @@ fn build_retry_now_command(
 }
 
 impl RouteChanges {
-    /// Whether a recipient waits after a failure that the changed routes, credentials or edge connections may have fixed. Does
-    /// blocking reads of the store.
+    /// Whether a recipient waits after a failure that the changed routes, credentials or connections to edges (front proxies) may
+    /// have fixed. Does blocking reads of the store.
     fn may_unblock_recipient(
         &self,
         view: &View,

@@ -297,7 +297,8 @@ impl Selection {
         Ok(())
     }
 
-    /// The command-line arguments that select the same messages after an administrator has held them, for the undo hint.
+    /// The command-line arguments that select the same messages after an administrator has held them, for the `queue release`
+    /// command that is suggested as the way to undo the hold.
     pub(super) fn arguments_for_undoing_hold(&self) -> String {
         let filter = &self.filter;
         let sender = |Arg(Sender(identity)): &Arg<Sender>| {

@@ -86,7 +86,7 @@ pub struct FoundMessage {
     from: String,
     /// The first 100 recipients of the message.
     to: Vec<String>,
-    /// The subject; null unless the caller has the scope queue:read.
+    /// The subject; null unless the caller has both the administrator role and the scope queue:read.
     subject: Option<String>,
     size: Octets,
     message_id: Option<String>,

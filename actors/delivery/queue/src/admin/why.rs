@@ -33,7 +33,7 @@ struct PendingRecipient<'p> {
     is_account_deleted: bool,
     is_forwarded: bool,
     queue: &'p QueueState,
-    /// The pause of the recipient's domain, if the recipient waits for that pause.
+    /// The pause (backoff) of all delivery to the recipient's domain, if the recipient waits for the end of that pause.
     pause: Option<&'p Pause>,
     config: &'p Config,
     now: Timestamp,
@@ -193,7 +193,7 @@ fn explain_wait(pending: &PendingRecipient<'_>) -> WaitExplanation {
     }
 }
 
-/// Explains from its spool records why a recipient that is not held is still waiting.
+/// Explains why a recipient that is not on hold is still waiting, from what the store has recorded about that recipient.
 fn explain_wait_for_attempt(pending: &PendingRecipient<'_>, due: Timestamp) -> WaitExplanation {
     let PendingRecipient {
         id, recipient, now, ..

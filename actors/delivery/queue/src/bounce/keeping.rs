@@ -44,7 +44,7 @@ const RETURN_RECORD_EXTRA_LIFETIME: Duration = Duration::from_hours(24);
 
 /// Where an undeliverable message is kept after its last attempt.
 pub(super) enum WhereKept {
-    /// The rules for failed forwarding do not keep the message, so it bounces like other mail.
+    /// The undeliverable message is kept neither in an account nor in the queue, so it bounces like other mail.
     Nowhere,
     /// The message is held in the queue for an administrator.
     Held,

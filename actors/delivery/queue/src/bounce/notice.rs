@@ -40,7 +40,7 @@ use crate::{
     provenance::original_address,
 };
 
-/// The minimum time between two forwarding-failure notices to the same readers.
+/// The minimum time between two forwarding-failure notices to the same people.
 const NOTICE_INTERVAL: Duration = Duration::from_hours(24);
 
 /// A record of a sent notice that is dated more than this far in the future was written under a wrong clock, and does not suppress
@@ -49,7 +49,7 @@ const CLOCK_TOLERANCE: Duration = Duration::from_hours(1);
 
 /// The people who get a notice that forwarding has failed.
 struct NoticeRecipients {
-    /// The name of the store record that remembers the last notice to these readers.
+    /// The name of the store record that remembers when these people last got a notice about failed forwarding.
     record_name: String,
     routes: Routes,
 }
@@ -222,7 +222,8 @@ fn notice_body(about: MessageId, view: &SpoolView, forwarder: &Forwarder, failur
         ForwarderKind::Account { has_copy: true, .. } => {
             "The message was also delivered to your account on the forwarding server.\n".to_owned()
         }
-        // The account's copy is only queued so far, so the text must not claim that it has arrived.
+        // The copy that returns the undeliverable message to the account is only queued so far, so the notice must not claim that
+        // this copy has arrived.
         ForwarderKind::Account { account: Some(_), .. } => {
             "The message is being returned to your account on the forwarding server.\n\
              If the account is full, the message stays in that server's queue:\n\
@@ -244,8 +245,8 @@ pub(super) const fn is_address_or_mailbox_failure(failure: &Failure) -> bool {
 /// The local address to which the author wrote the message that was then forwarded.
 pub(super) fn address_written_to(view: &SpoolView, forwarder: &Forwarder) -> EmailAddress {
     let named = original_address(&view.recipient);
-    // Fall back to the forwarding address. The spool has the address that the author wrote to only if the author wrote to an alias
-    // and the redirect goes to another server.
+    // Fall back to the forwarding address. The queue record has the address that the author wrote to only if the author wrote to an
+    // alias and the redirect goes to another server.
     if named == view.recipient.address || view.recipient.route.remote_domain().is_none() {
         return forwarder.address.clone();
     }

@@ -37,7 +37,8 @@ pub(crate) fn hold_junk(
     message: &SpoolMessage,
     recipient: &SpoolRecipient,
 ) -> Option<Settlement> {
-    // Quarantining counts as an attempt, so junk that somebody has released from quarantine is sent.
+    // Quarantine junk only at the first delivery attempt. Quarantining counts as an attempt, so junk that somebody has released
+    // from quarantine passes here and is sent.
     if recipient.attempts > 0 {
         return None;
     }

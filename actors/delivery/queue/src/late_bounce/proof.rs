@@ -173,7 +173,7 @@ impl Bounce {
     }
 
     /// Checks one claimed failure. The writer of the bounce must have seen the message, and must be either the accepting server or
-    /// the only party who could know the quoted ids.
+    /// the only party who could know the message ids that the bounce quotes.
     fn verify_reported_failure(
         &self,
         client: IpAddr,
@@ -199,7 +199,8 @@ impl Bounce {
             return None;
         }
 
-        // The only recipient may be a public mailing list, whose readers must not be able to get its address suppressed.
+        // Decide whether the bounce may put the address on the suppression list. Knowing our message id is not enough for that: the
+        // only recipient may be a public mailing list, all of whose readers have seen the id.
         let is_trusted = is_from_server || !self.screening.is_checked;
         let reply = failure.reply_about(address);
         let status = correct_status_if_sender_refused(

@@ -86,13 +86,13 @@ pub enum Msg {
     Deliver {
         /// Identifies the message, and the recipient within its envelope.
         recipient: DueRecipient,
-        /// The envelope of a newly accepted message, if the queue has it in memory. Otherwise the envelope is read from the spool.
+        /// The envelope of a newly accepted message, if the queue has it in memory. Otherwise the envelope is read from the store.
         spooled: Option<Arc<Spooled>>,
         /// How many delivery actors have died while handling this message, including actors that were killed.
         crashes: u32,
     },
-    /// The store was overloaded and refused the delivery's command. The backoff has now passed, so the actor submits that command
-    /// again.
+    /// The store was overloaded and refused the command (transaction) that records the delivery. The backoff has now passed, so the
+    /// actor submits that command again.
     ProposeAgain,
 }
 
@@ -124,7 +124,7 @@ pub struct Args {
 /// The actor that stores messages in local mailboxes, one recipient at a time.
 pub struct LocalDelivery;
 
-/// The state of a local delivery actor. Losing it is harmless, because the spool has everything that is needed to repeat the
+/// The state of a local delivery actor. Losing it is harmless, because the store has everything that is needed to repeat the
 /// attempt.
 pub struct State {
     args: Args,
@@ -188,7 +188,7 @@ struct DeliveryAttempt {
     pauses: u32,
     /// The whole text of the message, if it fits into one chunk and was accepted moments ago.
     text: Option<Bytes>,
-    /// The spool records of the message and of the recipient.
+    /// The stored queue records of the message and of the recipient.
     spool: SpoolView,
     restrictions: RerunRestrictions,
     /// The lock on the account's calendars, held from the first read of a calendar until the attempt ends.
@@ -209,7 +209,7 @@ struct SpamFindings {
     private_fields: String,
     /// The reason why the message is junk, or `None` if it is not junk.
     junk: Option<String>,
-    /// The spam score from the built-in signals, or `None` if the message was not scored.
+    /// The spam score from the built-in scoring rules, or `None` if the message was not scored.
     points: Option<Points>,
     /// Whether the message is a DMARC or TLS report that goes to the Reports folder instead of the INBOX.
     is_report: bool,
@@ -224,11 +224,12 @@ struct RerunRestrictions {
     no_sending: Option<String>,
     /// If set, Sieve scripts are not run, for this reason.
     no_scripts: Option<String>,
-    /// How often the store has rejected this attempt's change of the calendar.
+    /// How often the store has rejected the calendar change that this delivery attempt makes for an invitation.
     races: u32,
     /// If set, the calendar is left unchanged, for this reason.
     no_calendar: Option<String>,
-    /// Set if the category keyword is left out, because the message or its mailbox may have reached the limit of keywords.
+    /// Set if the IMAP keyword for the message's inbox category is left out, because the message or its mailbox may have reached
+    /// the limit of keywords.
     no_category: bool,
 }
 
@@ -294,7 +295,7 @@ impl State {
         self.commit_attempt_result(ctx, attempt, command).await
     }
 
-    /// Prepares an attempt. The envelope comes from the queue's notification, or else from the spool. Returns `None` if the
+    /// Prepares an attempt. The envelope comes from the queue's notification, or else from the store. Returns `None` if the
     /// recipient has left the queue, is not due yet, or cannot be read.
     async fn prepare_attempt(
         &self,
@@ -402,7 +403,7 @@ impl State {
     }
 
     /// Builds the command that stores the message for an account. Plain mail gets an `Append` to the INBOX; junk, invitations and
-    /// mail for accounts with scripts go through `filter`.
+    /// mail for accounts with scripts go through `build_filtered_delivery`.
     async fn build_mailbox_command(&self, attempt: &DeliveryAttempt, account: AccountId) -> AttemptResult {
         let directory = self
             .args
@@ -450,7 +451,8 @@ impl State {
         let scanned = self
             .parse_for_recipient(attempt, &prefix, findings.private_fields.len(), 0)
             .await?;
-        // An invitation may change the account's calendar, which only `filter` can do.
+        // An invitation may change the account's calendar, which only `build_filtered_delivery` can do, and a plain append to the
+        // INBOX cannot.
         if scanned.may_have_calendar {
             return Box::pin(self.build_filtered_delivery(attempt, account, findings)).await;
         }

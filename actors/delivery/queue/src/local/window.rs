@@ -27,7 +27,8 @@ pub(super) struct Assignment {
 #[derive(Debug)]
 pub(super) struct ActiveWindow {
     limit: usize,
-    /// All recipients in the window, waiting or assigned, with their message's envelope if it is in memory.
+    /// All due recipients that are held in memory, whether waiting or assigned to a delivery actor, with their message's envelope
+    /// if it is in memory.
     recipients: HashMap<DueRecipient, Option<Arc<Spooled>>>,
     waiting: VecDeque<DueRecipient>,
     assigned: HashMap<u32, DueRecipient>,
@@ -37,7 +38,7 @@ pub(super) struct ActiveWindow {
 }
 
 impl ActiveWindow {
-    /// Creates an empty window that holds at most `limit` recipients.
+    /// Creates an empty in-memory set that holds at most `limit` due recipients.
     pub(super) fn new(limit: usize) -> Self {
         Self {
             limit,
@@ -50,7 +51,7 @@ impl ActiveWindow {
         }
     }
 
-    /// Adds a recipient, unless it is in the window already or the window is full.
+    /// Adds a recipient to the in-memory set of due recipients, unless the set has that recipient already or is full.
     pub(super) fn add(&mut self, recipient: DueRecipient, spooled: Option<Arc<Spooled>>) {
         if self.recipients.contains_key(&recipient) {
             return;
@@ -112,7 +113,7 @@ impl ActiveWindow {
         }
     }
 
-    /// Changes the capacity of the window. Recipients beyond the new capacity stay in the window.
+    /// Changes how many due recipients may be held in memory. Recipients beyond the new capacity are not dropped.
     pub(super) fn set_limit(&mut self, limit: usize) {
         self.limit = limit;
     }
@@ -134,13 +135,13 @@ impl ActiveWindow {
         })
     }
 
-    /// Returns whether a recipient was turned away because the in-memory set of recipients was full since the last call, and resets
-    /// that flag.
+    /// Returns whether, since the last call, a due recipient could not be added because the in-memory set was full. Resets that
+    /// flag.
     pub(super) fn take_overflow_flag(&mut self) -> bool {
         std::mem::take(&mut self.has_overflowed)
     }
 
-    /// The maximum number of recipients in the window.
+    /// The maximum number of due recipients that are held in memory.
     pub(super) const fn limit(&self) -> usize {
         self.limit
     }

@@ -1,8 +1,10 @@
-//! Tracks the receiving sites that refuse our mail for a fault that only the operator can fix: the SPF, DKIM or DMARC setup of one
-//! of our domains, or the reverse DNS (PTR) of one of our IP addresses. The command `today` and the alerts show these refusals.
+//! Tracks the receiving sites (each the mail servers of one provider) that refuse our mail for a fault that only the operator can
+//! fix: the SPF, DKIM or DMARC setup of one of our domains, or the reverse DNS (PTR) of one of our IP addresses. The command
+//! `today` and the alerts show these refusals.
 //!
 //! A refusal ends when the site accepts mail of that domain or from that address, or when it has not been repeated for three days.
-//! Any server can claim such a fault, so a small site raises alerts for only a few domains and addresses.
+//! Any server can claim such a fault, so a site that is not a known large provider can raise alerts for only a few of our domains
+//! and IP addresses.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -23,7 +25,8 @@ use store::{
 use super::saved_refusals::{SavedRefusals, is_current, read_current};
 use crate::{attempt::truncate_for_record, replies::RefusalCause, schedule::is_wait_running};
 
-/// The key prefix of saved authentication refusals. The rest of each key is `SITE CAUSE SUBJECT`.
+/// The key prefix of saved authentication refusals. The rest of each key is `SITE CAUSE SUBJECT`: the refusing provider, the failed
+/// check, and our domain or IP address that was refused.
 const STORE_KEY_PREFIX: &str = "unauthenticated/";
 
 /// For this long after a refusal, a repetition is not saved again, and an IP address refused for its reverse DNS is avoided.
@@ -151,7 +154,7 @@ impl AuthenticationRefusal {
 }
 
 /// The in-memory table of authentication refusals that deliveries consult. Each `host` argument is the server that actually
-/// replied, so that no recipient domain can speak for a provider.
+/// replied, so that a recipient domain cannot get a refusal attributed to a provider by naming that provider in its MX records.
 pub(super) struct AuthenticationRefusals(SavedRefusals);
 
 impl Default for AuthenticationRefusals {
@@ -191,7 +194,8 @@ impl AuthenticationRefusals {
     }
 
     /// Records a refusal, and returns whether it was saved. A repetition within [`RECENT_REFUSAL_PERIOD`] is not saved, and neither
-    /// is a refusal by a small site that has already refused [`MAX_REFUSED_SENDERS_PER_SMALL_PROVIDER`] of our domains or addresses.
+    /// is a refusal by a provider that is not among the known large ones and has already refused
+    /// [`MAX_REFUSED_SENDERS_PER_SMALL_PROVIDER`] of our domains or addresses.
     pub(super) async fn record_refusal(
         &self,
         node: &Node,

@@ -34,7 +34,7 @@ use crate::{
     schedule::{is_wait_running, retry_wait},
 };
 
-/// The key prefix of saved IP blocks. The rest of each key is the name of the blocking site.
+/// The key prefix of saved IP blocks. The rest of each key names the provider that blocks our IP address.
 const STORE_KEY_PREFIX: &str = "blocked/";
 
 /// Limits writes to the store: for this long after a block of our IP address was saved, the block is not saved again for refused
@@ -65,7 +65,8 @@ impl Blocks {
         self.0.load(node).await
     }
 
-    /// Whether the server `host` is assumed to still block our IP address, so that no direct attempt is due yet.
+    /// Whether the server `host` is assumed to still block our IP address, so that it is too early to try direct delivery again in
+    /// place of the fallback relay.
     pub(super) fn is_blocked_by(&self, target: &Target, host: &str, now: Timestamp) -> bool {
         let site = block_record_name(target, host);
         self.0
@@ -73,7 +74,8 @@ impl Blocks {
             .is_some_and(|block| is_wait_running(block.since, block.until, now))
     }
 
-    /// Records that the server `host` has refused our IP address, and sets the time of the next direct attempt.
+    /// Records that the server `host` has refused our IP address, and sets the time at which direct delivery is tried again in
+    /// place of the fallback relay.
     pub(super) async fn record_refusal(
         &self,
         node: &Node,
@@ -105,7 +107,7 @@ impl Blocks {
     }
 
     /// Records that the server `host` has refused our IP address for mail that outsiders can cause, such as forwarded mail and
-    /// bounces. The record is only for display, and diverts no mail.
+    /// bounces. The record is only for display, and diverts no mail to the fallback relay.
     pub(super) async fn record_refusal_of_strangers_mail(
         &self,
         node: &Node,
@@ -152,7 +154,8 @@ impl Blocks {
 }
 
 /// The name under which a block is saved: the group of servers that share a blocklist, and our source address. The name comes from
-/// the server that actually replied, so that no domain can speak for a provider by naming it in its MX records.
+/// the server that actually replied, so that a domain cannot get a block attributed to a provider by naming that provider in its MX
+/// records.
 fn block_record_name(target: &Target, host: &str) -> String {
     let host = host.to_ascii_lowercase();
     let domain = site_of(&host);

@@ -70,7 +70,7 @@ use crate::{
 /// After this many crashed deliveries, a message is held for an administrator.
 const MAX_CRASHES: u32 = 2;
 
-/// Messages that were read from the spool longer ago than this are read again before sending, because an administrator may have
+/// Messages that were read from the store longer ago than this are read again before sending, because an administrator may have
 /// changed them.
 const REREAD_AFTER: Duration = Duration::from_secs(1);
 
@@ -108,7 +108,8 @@ pub(super) struct Delivery {
 pub struct DeliverySummary {
     /// The waiting list (submitted or forwarded mail) from which the delivery has taken its messages.
     pub(super) lane: Lane,
-    /// Messages that were not tried, because they turned out to belong in [`Lane::Forwarded`].
+    /// Messages that were not tried, because they turned out to belong in the separate waiting list for forwarded mail
+    /// ([`Lane::Forwarded`]).
     pub(super) forwarded: Vec<MessageId>,
     /// Whether the delivery has obtained a connection to a server.
     pub(super) has_connected: bool,
@@ -126,8 +127,8 @@ pub struct DeliverySummary {
 }
 
 impl DeliverySummary {
-    /// The summary of a delivery that crashed outside an attempt, for example while it read its messages. The crash is blamed on
-    /// the first message, and the others are tried again.
+    /// The result of a delivery task that crashed outside an attempt, for example while it read its messages. The crash is blamed
+    /// on the first message, and the others are tried again.
     pub(super) fn crashed(lane: Lane, messages: &[MessageId], panic_text: String) -> Self {
         Self {
             lane,
@@ -150,17 +151,18 @@ struct DeliveryProgress {
     was_blocked: bool,
     /// Whether a second server of the domain has failed too. Later messages then do not wait for a second server.
     has_other_server_failed: bool,
-    /// The retry time of the current message, if a receiving site's pause holds back only this kind of mail and not the whole
-    /// domain.
+    /// The retry time of the current message, if sending to the recipient's provider is paused only for this kind of mail (such as
+    /// forwarded mail), and not for the whole domain.
     held_until: Option<Timestamp>,
-    /// The pauses of receiving sites for which the domain or some of its messages now wait, by the store key of the pause. The
-    /// queue is woken if such a pause ends early.
+    /// The pauses in sending to a provider's mail servers that now hold back the domain or some of its messages, by the store key
+    /// of the pause. The queue is woken if such a pause ends early.
     awaited: HashMap<String, AwaitedLimit>,
 }
 
 /// How the attempt to send one message has ended.
 enum AttemptEnd {
-    /// A connection was leased, but nothing was sent. Connecting may have taken long, so the attempt starts over with fresh data.
+    /// A connection was taken from the pool, but nothing was sent. Connecting may have taken long, so the attempt starts over with
+    /// fresh data.
     Connected,
     /// The servers refuse our IP address, so the attempt starts over on the fallback route or over the other IP version.
     Diverted,
@@ -203,7 +205,8 @@ impl Delivery {
         let permit = self.node.send_permit().await;
         let (mut mails, pause) = self.read_due_messages(messages).await?;
         let mut read_at = Instant::now();
-        // Messages that were not returned may have been unreadable, so the queue must look at them again later.
+        // If the read has returned fewer messages than were asked for, the missing ones may have been unreadable, so the queue must
+        // look at them again later.
         let is_unsettled = mails.len() < count;
 
         let mut forwarded = Vec::new();
@@ -235,7 +238,8 @@ impl Delivery {
 
         let mut tried = Vec::new();
         while let Some(mail) = mails.pop_front() {
-            // Reread stale messages, unless the envelope of this message has been sent already.
+            // Read the messages from the store again if the last read is too long ago, unless the envelope of this message has been
+            // sent already.
             let has_begun = progress
                 .lease
                 .as_ref()
@@ -415,7 +419,7 @@ impl Delivery {
         AttemptEnd::Proposed(proposed)
     }
 
-    /// Completes when `time` has passed since the queue began to shut down.
+    /// Waits until the duration `time` has passed since the queue began to shut down.
     async fn wait_past_shutdown(&self, time: Duration) {
         drop(self.is_draining.clone().wait_for(|is| *is).await);
         sleep(time).await;

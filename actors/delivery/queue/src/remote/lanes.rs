@@ -1,8 +1,8 @@
 //! The two waiting lists ("lanes") in which a remote queue's messages wait for a delivery, so that submitted mail never waits
 //! behind forwarded mail.
 //!
-//! The due index does not say whether a message is forwarded. So each message begins in the main lane, and the delivery that reads
-//! it hands it back if it is forwarded. This way submitted mail is read only once.
+//! The store's index of due recipients does not say whether a message is forwarded. So each message begins in the main lane, and
+//! the delivery that reads it hands it back if it is forwarded. This way submitted mail is read only once.
 
 use std::{
     collections::{HashSet, VecDeque},
@@ -19,12 +19,12 @@ pub(super) enum Lane {
     /// The waiting list for mail that local users have submitted, and for messages that have not been classified yet.
     #[default]
     Main,
-    /// The waiting list for forwarded mail and for the [other mail that strangers can cause](super::traffic), such as bounces.
+    /// The waiting list for forwarded mail and for the [other mail that outsiders can trigger](super::traffic), such as bounces.
     Forwarded,
 }
 
-/// A shared flag that is set while one of a lane's deliveries waits for a connection. Only one delivery of a lane waits at a time,
-/// so that the queues for the same receiving site take turns.
+/// A shared flag that is set while a delivery waits for a connection. Each of a queue's two waiting lists (submitted and forwarded
+/// mail) has such a flag, and only one of its deliveries waits at a time, so that the queues for the same provider take turns.
 #[derive(Clone, Default)]
 pub(super) struct ConnectingFlag(Arc<AtomicBool>);
 
@@ -38,7 +38,7 @@ impl ConnectingFlag {
     }
 }
 
-/// A FIFO queue, without duplicates, of a lane's due messages that no delivery has taken yet.
+/// A FIFO queue, without duplicates, of the due messages of one kind (submitted or forwarded) that no delivery has taken yet.
 #[derive(Default)]
 pub(super) struct WaitingMessages {
     order: VecDeque<MessageId>,
@@ -59,7 +59,7 @@ impl WaitingMessages {
         self.members.contains(&message)
     }
 
-    /// Whether the lane may start another delivery: messages are waiting, and no delivery is still connecting.
+    /// Whether another delivery may start for this waiting list: messages are waiting, and no delivery is still connecting.
     pub(super) fn may_start_delivery(&self) -> bool {
         !self.is_empty() && !self.connecting.get()
     }
@@ -76,8 +76,8 @@ impl WaitingMessages {
         }
     }
 
-    /// Removes up to `most` messages for one delivery. It takes only a quarter of the lane, so that further deliveries can use more
-    /// connections in parallel.
+    /// Removes up to `most` messages for one delivery. A delivery gets only a quarter of the waiting messages, so that further
+    /// deliveries can use more connections in parallel.
     pub(super) fn take_delivery_batch(&mut self, most: usize) -> Vec<MessageId> {
         let count = self.len().div_ceil(4).min(most);
         let messages: Vec<_> = self.order.drain(..count).collect();

@@ -38,10 +38,10 @@ use super::{
 
 /// A connection is closed after it has carried this many messages.
 const MAX_MESSAGES_PER_CONNECTION: u32 = 50;
-/// How many receiving sites the pool keeps in memory. Beyond this number, sites without connections are evicted, and their limits
-/// are learned again.
+/// How many receiving sites (each the mail servers of one provider) the pool keeps in memory. Beyond this number, sites without
+/// connections are evicted, and their limits are learned again.
 const MAX_CACHED_SITES: usize = 16_384;
-/// How many queues can be registered to be woken when a receiving site's pause ends early.
+/// How many queues can be registered to be woken when a pause in sending to a provider ends early.
 const MAX_WAITING_QUEUES: usize = 16_384;
 /// A failed connection attempt that took at least this long shows that the receiving site does not answer. A refused connection
 /// fails faster.
@@ -87,7 +87,7 @@ impl Deref for ConnectionPool {
 pub(super) struct Lease {
     /// The connection is boxed, because a lease is moved through several futures for each message.
     pub(super) connection: Box<Connection>,
-    /// The target for which the connection was leased.
+    /// The destination and the connection settings for which the connection was taken from the pool.
     pub(super) target: Target,
     /// Whether the target has further IP addresses that could be tried after a temporary failure.
     pub(super) has_other_servers: bool,
@@ -128,8 +128,8 @@ impl ConnectionPool {
         &self.0.uncommitted
     }
 
-    /// Leases a connection to a target, waiting until the target's site allows another connection. Reuses an idle connection if
-    /// possible. Returns `None` if too many queues are already waiting for the receiving site.
+    /// Leases a connection to a target, waiting until the connection limit for the target's provider allows another connection.
+    /// Reuses an idle connection if possible. Returns `None` if too many queues are already waiting for the receiving site.
     ///
     /// `is_last` says that mail will bounce if this attempt fails. `avoided` is the address of a server that has just deferred the
     /// message.
@@ -172,7 +172,7 @@ impl ConnectionPool {
         else {
             return Ok(None);
         };
-        // Check again, because the receiving site may have been paused while this delivery waited for its permit.
+        // Check again, because the receiving site may have been paused while this delivery waited for a free connection slot.
         self.check_pauses(&site, origin)?;
 
         let begun = clock.timestamp();
@@ -266,9 +266,10 @@ impl ConnectionPool {
         let site = &lease.permit.site;
         let connection = &lease.connection;
         if let Some((traffic, why)) = find_blamed_traffic(connection, results, origin) {
-            // A failure is ignored if its attempt began before the last recorded failure. If all mail is throttled, pass the start
-            // of the lease, so that concurrent connections halve the connection limit only once. If only one class of mail is
-            // throttled, pass the current time, so that every refusal counts.
+            // Choose the start time that is recorded for this attempt: a failure is ignored if its attempt began before the last
+            // recorded failure. If all mail is throttled, use the time at which the connection was taken from the pool, so that
+            // concurrent connections halve the connection limit only once. If only one class of mail is throttled, use the current
+            // time, so that every refusal counts.
             let begun = if traffic == TrafficClass::All {
                 lease.begun
             } else {

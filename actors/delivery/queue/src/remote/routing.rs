@@ -51,7 +51,7 @@ pub(crate) fn return_path(message: &SpoolMessage, route: &Route) -> ReversePath 
     }
 }
 
-/// Finds the sender address by which the route of a spooled message is chosen. Does blocking reads of the store.
+/// Finds the sender address by which the route of a queued message is chosen. Does blocking reads of the store.
 pub(crate) fn read_routing_sender(
     view: &View,
     config: &Config,

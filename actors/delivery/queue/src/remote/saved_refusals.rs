@@ -1,5 +1,5 @@
-//! Stores refusals that outlast a delivery attempt, such as blocks and pauses. They are kept in memory for deliveries, and saved so
-//! that they survive a restart and every node can show them.
+//! Stores those refusals by other mail servers that outlast a delivery attempt, such as blocks of our IP address and requests to
+//! slow down. They are kept in memory for deliveries, and saved so that they survive a restart and every node can show them.
 //!
 //! Each kind of refusal has its own key prefix in [`SITE_LIMITS`], so nodes that do not know a kind never read its records. If a
 //! crash keeps a refusal from being saved, the refusal is recorded again when the receiving site repeats it.

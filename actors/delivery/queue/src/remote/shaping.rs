@@ -11,7 +11,7 @@ use supervision::Backoff;
 const INITIAL_CONNECTIONS: u32 = 2;
 /// A receiving site's connection limit grows by one each time it has accepted this many messages.
 const MESSAGES_PER_ADDED_CONNECTION: u32 = 20;
-/// After this many consecutive failures, a site is paused with exponential backoff.
+/// After this many consecutive failures, sending to a provider's mail servers is paused with exponential backoff.
 const FAILURES_BEFORE_PAUSE: u32 = 3;
 const FIRST_PAUSE: Duration = Duration::from_secs(10 * 60);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2 * 60 * 60);
@@ -27,7 +27,8 @@ pub(super) fn retry_time_after_pause(pause: &SiteLimit, now: Timestamp) -> Times
     pause.until + now.since(pause.since) / RETRY_SPREAD_DIVISOR
 }
 
-/// The adaptive connection limit and pause of a receiving site, or the pause of one class of its mail.
+/// The adaptive connection limit and the pause (backoff) for the mail servers of one provider. Also used for a pause of only some
+/// mail to that provider, such as forwarded mail.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Shaping {
     /// The connection limit, the failure count and the pause. Only this field is saved in the store.
@@ -37,7 +38,8 @@ pub(super) struct Shaping {
 }
 
 impl Shaping {
-    /// Starts from the saved limit, or from the initial limit if nothing was saved.
+    /// Starts from the connection limit and pause that were saved for a provider, or from the initial connection limit if nothing
+    /// was saved.
     pub(super) fn new(saved: Option<SiteLimit>) -> Self {
         let first = || SiteLimit {
             connections: INITIAL_CONNECTIONS,
@@ -104,7 +106,7 @@ impl Shaping {
         is_concerned
     }
 
-    /// Returns the limit record if the receiving site is paused at the time `now`.
+    /// Returns the record with the pause's end and reason, if sending to the provider is paused at the time `now`.
     pub(super) fn active_pause(&self, now: Timestamp) -> Option<&SiteLimit> {
         // A pause that begins in the future was saved while the clock was ahead, and does not count.
         Some(&self.limit).filter(|limit| limit.since <= now && now < limit.until)

@@ -2,7 +2,7 @@
 //! module enforces and saves a site's connection limit, and keeps its idle connections.
 //!
 //! Forwarded mail leaves one connection free for submitted mail, unless the limit is one connection. While submitted mail waits,
-//! forwarded mail sends only one message in each of its turns.
+//! forwarded mail sends only one message each time that it gets a connection.
 
 use std::sync::Arc;
 
@@ -69,7 +69,7 @@ pub(super) struct Permit {
 }
 
 impl Site {
-    /// Creates a receiving site with the connection limit that the store has saved for it, if any.
+    /// Creates the state for one provider's mail servers, with the connection limit that the store has saved for them, if any.
     pub(super) async fn load(node: &Node, name: String) -> Self {
         let saved = node.read_saved(SITE_LIMITS, SYSTEM_TENANT, &name).await;
         let saved = saved.unwrap_or_else(|error| {
@@ -98,7 +98,7 @@ None
         self.lock().shaping.limit.clone()
     }
 
-    /// Returns the receiving site's limit record if the site is paused for all mail at the time `now`.
+    /// Returns the record with the pause's end and reason, if all mail to this provider is paused at the time `now`.
     pub(super) fn active_pause(&self, now: Timestamp) -> Option<SiteLimit> {
         self.lock().shaping.active_pause(now).cloned()
     }
@@ -274,7 +274,7 @@ impl Slots {
         }
     }
 
-    /// Changes the number of slots to `limit`. Surplus slots that are in use disappear when their leases end.
+    /// Changes the number of slots to `limit`. Surplus slots that are in use disappear when their deliveries give them back.
     fn resize(&mut self, limit: u32) {
         match limit.checked_sub(self.total) {
             Some(more) => self.free.add_permits(more as usize),
@@ -295,7 +295,7 @@ impl Slots {
 }
 
 impl Permit {
-    /// Whether this permit belongs to forwarded mail while submitted mail is waiting for a permit.
+    /// Whether forwarded mail occupies this connection slot while mail that local users have submitted is waiting for one.
     pub(super) fn is_delaying_submitted_mail(&self) -> bool {
         self.forwarding_share.is_some() && Arc::strong_count(&self.site.waiting_submissions) > 1
     }

@@ -47,7 +47,8 @@ pub(crate) struct Unreachable {
     pub(crate) until: Option<Timestamp>,
     /// The host name and the reply of a server that has blocked our IP address, if there was one.
     pub(crate) block: Option<(String, String)>,
-    /// The receiving site's pause that holds the message back. If that pause ends early, an earlier attempt is worthwhile.
+    /// The pause in sending to the recipient's provider that holds the message back. If that pause ends early, an earlier attempt
+    /// is worthwhile.
     pub(crate) awaited: Option<Box<AwaitedLimit>>,
     /// A server that refused the session because of our reverse DNS, if there was one.
     pub(crate) reverse_name: Option<Box<RefusedSession>>,

@@ -1,4 +1,4 @@
-//! Decides which other mail for a site is paused after a refusal. Does no I/O.
+//! Decides which other mail to the same provider is paused after a refusal. Does no I/O.
 //!
 //! | refusal of | for submitted mail | for forwarded mail |
 //! |---|---|---|
@@ -16,7 +16,8 @@ use store::record::outbound::SiteLimit;
 
 use crate::replies::{ClassifiedRefusal, Scope};
 
-/// The facts about a message that decide which of a receiving site's pauses apply to it.
+/// The facts about a message that decide whether a pause in sending to a provider applies to it. A pause can be for all mail, for
+/// forwarded mail, or for one sending domain.
 #[derive(Clone, Copy)]
 pub(super) struct MailOrigin<'m> {
     pub(super) is_forwarded: bool,
@@ -26,7 +27,7 @@ pub(super) struct MailOrigin<'m> {
     pub(super) retried_at: Option<Timestamp>,
 }
 
-/// A class of mail for a receiving site that can be paused as a whole.
+/// A part of our mail to one provider that can be paused as a whole, such as all forwarded mail or the mail of one sending domain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TrafficClass<'m> {
     All,
@@ -48,7 +49,8 @@ impl<'m> MailOrigin<'m> {
         parts.into_iter()
     }
 
-    /// The widest class of mail that may be paused because this message has failed.
+    /// The most mail that may be paused because this message has failed: all mail to the provider, or only the forwarded mail if
+    /// this message is forwarded.
     pub(super) const fn widest_pausable_class(self) -> TrafficClass<'m> {
         if self.is_forwarded {
             TrafficClass::Forwarded
@@ -79,7 +81,7 @@ impl<'m> MailOrigin<'m> {
 }
 
 impl TrafficClass<'_> {
-    /// The store key under which the pause of this class of mail at `site` is saved.
+    /// The store key under which the pause of this class of mail to the provider `site` is saved.
     pub(super) fn store_key_at(self, site: &str) -> String {
         match self {
             Self::All => site.to_owned(),
@@ -109,7 +111,7 @@ impl fmt::Display for TrafficClass<'_> {
 /// A copy of a receiving site's pause record, taken when a queue began to wait for the end of that pause.
 #[derive(Clone)]
 pub(crate) struct AwaitedLimit {
-    /// The name under which the limit is saved, from [`TrafficClass::store_key_at`].
+    /// The store key of the awaited pause, from [`TrafficClass::store_key_at`].
     pub(crate) name: String,
     pub(crate) limit: SiteLimit,
 }

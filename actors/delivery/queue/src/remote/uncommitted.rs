@@ -1,8 +1,8 @@
 //! Tracks the results of delivery attempts that the store has not committed yet.
 //!
 //! A delivery sends its next message while the store syncs, so a slow disk leaves many results waiting. If the queue dies then, the
-//! results must not be cancelled, and the restarted queue must not read the spool before they are committed. Either mistake would
-//! send those messages again.
+//! results must not be cancelled, and the restarted queue must not read its due mail from the store before they are committed.
+//! Either mistake would send those messages again.
 
 use std::collections::{HashMap, hash_map::Entry};
 

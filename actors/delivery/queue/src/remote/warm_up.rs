@@ -96,7 +96,7 @@ impl WarmUp {
     }
 }
 
-/// The store key of a mail source, which is its first IP address.
+/// The store key for the warm-up state of a source of outgoing mail. The key is the source's first local IP address.
 fn source_name(source: &MailSource) -> String {
     let first = source.addresses.first();
     first.map_or_else(|| "chosen by the system".to_owned(), ToString::to_string)

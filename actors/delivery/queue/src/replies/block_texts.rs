@@ -168,7 +168,7 @@ const BLOCK_PHRASES: &[&str] = &[
     "xgemail_0004",
 ];
 
-/// Phrases that show a block only if the reply also mentions an IP address.
+/// Phrases about blocklists. They show that our IP address is blocked only if the reply also mentions an IP address.
 const BLOCKLIST_PHRASES: &[&str] = &[
     "blocked using",
     "blocked - see",
@@ -225,7 +225,8 @@ const NON_IP_CAUSE_PHRASES: &[&str] = &[
 
 /// Whether an SMTP refusal, given with its reply code, blocks this server's IP address.
 pub(crate) fn is_ip_block(reply: &str) -> bool {
-    // Ignore mail addresses: replies repeat the envelope addresses, into which a sender could write the words of a block.
+    // Ignore mail addresses: replies repeat the envelope addresses, into which a sender could write the typical wording of an IP
+    // block.
     let text = normalise_reply(reply, |word| !word.contains('@'));
     if text.contains(" 5.1.1 ") {
         return false;

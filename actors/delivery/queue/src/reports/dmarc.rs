@@ -67,7 +67,8 @@ impl ReportKind for DmarcCounter {
     const CLASS: &'static str = "dmarc_reporter";
     const TOPIC: ReportTopic = ReportTopic::Dmarc;
     const TABLE: Table<String, DmarcCounts> = DMARC_COUNTS;
-    /// Strangers choose the From domains, so new domains are limited: they must not fill the store faster than reports are sent.
+    /// Any sender can make up From domains, so each save of the counts may add only this many new domains. Otherwise they could
+    /// fill the store faster than reports are sent.
     const MAX_NEW: usize = MAX_REPORTS_PER_INTERVAL;
     type Counts = DmarcCounts;
 

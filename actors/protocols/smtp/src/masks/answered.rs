@@ -114,8 +114,9 @@ impl OriginalSearch {
         Ok(ReplyTarget::Masked(mask, masked))
     }
 
-    /// Decides whether the message replies to mail of `mask`, by comparing its strongest clue with the recorded deliveries. From
-    /// strongest to weakest, the clues are the parent's Message-ID, the UID of a meeting, and the subject or a quote.
+    /// Decides whether the message replies to mail that came to the masked address `mask`, by comparing its strongest clue with the
+    /// recorded deliveries. From strongest to weakest, the clues are the parent's Message-ID, the UID of a meeting, and the subject
+    /// or a quote.
     fn infer_target_from_clues(
         &self,
         store: &Store,
@@ -128,7 +129,8 @@ impl OriginalSearch {
             return Ok(choose_reply_target(parents, clues, mask));
         }
 
-        // The parent message was delivered to another address. That outweighs a matching subject and older references.
+        // The message that this one replies to was delivered to an address other than the masked address. That outweighs a matching
+        // subject and older references.
         if parents.iter().any(|parent| parent.delivered_to.is_some()) {
             return Ok(ReplyTarget::Unmasked);
         }
@@ -207,11 +209,12 @@ fn choose_reply_target(candidates: Vec<Original>, clues: &MaskClues, mask: Email
 
     let is_rival = |other: &Original| match &other.delivered_to {
         Some(DeliveredTo::Mask(_)) => true,
-        // This candidate was delivered to an unmasked address. If it is only another copy of the message to the masked address, a
-        // reply reveals nothing. Only a different message makes the reply ambiguous.
+        // This possible original of the reply was delivered to an address other than the masked address. If it is only another copy
+        // of the message to the masked address, a reply reveals nothing. Only a different message makes the reply ambiguous.
         Some(_) => !masked_messages.contains(&other.message),
-        // This candidate was not delivered, as with a sent copy. The reply is ambiguous if an outsider's message to the masked
-        // address has reused the Message-ID of a message that the user wrote under the real address.
+        // This possible original of the reply has no delivery address, as with a copy in Sent. The reply is ambiguous if an
+        // outsider's message to the masked address has reused the Message-ID of a message that the user wrote under the real
+        // address.
         None => !masked.is_empty() && !clues.has_sent_parent,
     };
     let has_other_mask = clues

@@ -193,16 +193,16 @@ impl SmtpSession {
         search: &OriginalSearch,
         originals: &[Original],
     ) -> Result<AccountId, SmtpReply> {
-        // The mask's domain must still belong to this tenant. Otherwise the message could be signed with another tenant's DKIM
-        // keys.
+        // The domain of the masked address must still belong to this tenant. Otherwise the message could be signed with another
+        // tenant's DKIM keys.
         if self.directory().tenant_of_mask(mask) != Some(search.tenant) {
             return Err(masking_refusal(
                 "This answers mail to a masked address whose domain was deleted: write a new message",
             ));
         }
 
-        // A user can upload a message whose header names anybody's masked address. So another account's mask may be used only if
-        // the originals are in that account's mailboxes.
+        // A user can upload a message whose header names anybody's masked address. So another account's masked address may be used
+        // only if the messages that are being replied to are in that account's mailboxes.
         let is_allowed = |owner: &AccountId| {
             let has_original = originals
                 .iter()

@@ -17,8 +17,8 @@ use store::{
 
 /// How many of the newest messages in each mailbox are searched for a Message-ID. There is no index from Message-ID to message.
 const MAX_MESSAGES_SEARCHED_BY_ID: u32 = 50_000;
-/// How many of the newest messages in each mailbox are searched for a subject. The limit is low, because each summary must be
-/// read.
+/// How many of the newest messages in each mailbox are searched for a subject. The limit is low, because the cached header fields
+/// of each message must be read.
 const MAX_MESSAGES_SEARCHED_BY_SUBJECT: u32 = 1000;
 /// The header fields of an original message that are compared with a reply.
 const COMPARED_FIELDS: [&str; 4] = ["message-id", "subject", "to", "cc"];
@@ -115,7 +115,8 @@ pub(super) fn find_by_subject(
 /// A search through the newest messages in each mailbox of an account.
 struct Search<'a> {
     newest: u32,
-    /// A cheap first filter on a message's row. Only the summaries of messages that pass it are read.
+    /// A cheap first filter on a message's entry in its mailbox. The cached header fields are read only for messages that pass this
+    /// filter.
     is_candidate: &'a dyn Fn(&MailboxMessage) -> bool,
     is_match: &'a dyn Fn(Summary<'_>) -> bool,
 }

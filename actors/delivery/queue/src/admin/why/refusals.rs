@@ -1,4 +1,5 @@
-//! Advises an administrator on another server's refusal, according to the refusal's scope and cause.
+//! Advises an administrator on another server's refusal, according to what the refusal objects to (the message, a recipient, our
+//! domain or our IP address) and why.
 
 use crate::{
     remote::recorded_reply::classify_recorded_refusal,

@@ -59,7 +59,7 @@ pub(super) fn has_category(flags: &Flags) -> bool {
     Category::of_flags(flags) != Category::People
 }
 
-/// Whether a command stores a message with a category.
+/// Whether a store command files a message with the IMAP keyword of an inbox category.
 pub(super) fn stores_category(command: &Command) -> bool {
     match command {
         Command::Append(append) => has_category(&append.flags),

@@ -171,17 +171,17 @@ impl State {
         }
     }
 
-    /// Prepares the text and the index data for the mailbox copies that have the same header. The copies share the text in the
-    /// spool, unless a script edited the header, or the added header fields are too long to be stored separately in front of that
-    /// text. Also returns whether the message may have a calendar part.
+    /// Prepares the text and the index data for the mailbox copies that have the same header. The copies share the stored text of
+    /// the queued message, unless a script edited the header, or the added header fields are too long to be stored separately in
+    /// front of that text. Also returns whether the message may have a calendar part.
     async fn prepare_mailbox_copies(
         &self,
         attempt: &DeliveryAttempt,
         decision: &ScriptResult,
         copies: &[(MailboxId, StoredCopy)],
     ) -> AttemptResult<(Filing, bool)> {
-        // If a script has edited the header, drop the field that certifies a logged-in author: the author did not write the edited
-        // header.
+        // If a script has edited the header, drop the header field by which this server confirms that a logged-in user wrote the
+        // message: the author did not write the edited header.
         let mut private = decision.private_fields.clone();
         if copies.first().is_some_and(|(_, copy)| copy.header.is_some()) {
             private = private.replace(message::author_proof::LOGIN_FIELD, "");

@@ -137,8 +137,9 @@ impl State {
         self.build_settle_command(attempt, deferred, None)
     }
 
-    /// Builds a new command after the store has rejected a delivery together with its calendar change. If the delivery itself
-    /// caused the rejection, it is rejected again without the calendar change, and handled then.
+    /// Builds a new command after the store has rejected a delivery together with its calendar change. If the mail and not the
+    /// calendar change was the cause, the store will also reject the delivery without that change, and that second rejection is
+    /// handled like any other.
     pub(super) async fn handle_rejected_batch(
         &self,
         attempt: &mut DeliveryAttempt,

@@ -28,7 +28,7 @@ enum SenderFamiliarity {
     Junked,
 }
 
-/// The filter that has classified a message as junk: the built-in signals or a trained model.
+/// The filter that has classified a message as junk: the built-in scoring rules or a trained statistical model.
 #[derive(Debug, PartialEq, Eq)]
 enum JunkFilter {
     Signals,
@@ -218,8 +218,8 @@ fn is_notice_of_server(message: &SpoolMessage) -> bool {
     message.priority == Priority::High && message.reverse_path == ReversePath::Null
 }
 
-/// Decides which filter, if any, makes a message junk. A model with little training needs confirmation. `points` is `None` for a
-/// message that was not scored, such as mail from a trusted gateway.
+/// Decides which filter, if any, makes a message junk. The verdict of a statistical model with little training counts only if other
+/// evidence confirms it. `points` is `None` for a message that was not scored, such as mail from a trusted gateway.
 fn junk_cause(
     points: Option<Points>,
     verdict: Option<&Verdict>,

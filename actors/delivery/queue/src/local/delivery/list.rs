@@ -163,8 +163,8 @@ impl State {
         member
     }
 
-    /// Builds an atomic batch that applies `changes` and marks the recipient as delivered. The recipient's result is the last
-    /// command, because it may free the stored text that the new messages in `changes` share.
+    /// Builds an atomic batch that applies `changes` and marks the recipient as delivered. The command that marks the recipient
+    /// comes last, because it may free the stored text that the new messages in `changes` share.
     pub(super) fn build_delivered_batch(
         &self,
         attempt: &DeliveryAttempt,

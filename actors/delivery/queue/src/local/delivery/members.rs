@@ -109,8 +109,8 @@ impl State {
         Ok(self.build_delivered_batch(attempt, reply, accepted.into_iter().map(accept).collect()))
     }
 
-    /// How many more messages the tenant's tier allows today. The store enforces the limit; this number only sizes the distribution
-    /// step.
+    /// How many more messages the tenant's service plan (tier) allows today. The store enforces the limit; this number only decides
+    /// how many list members get their copies in the next batch.
     pub(super) async fn remaining_sends_today(&self, directory: &DirectorySnapshot) -> AttemptResult<u64> {
         let node = &self.args.node;
         let tenant = self.args.tenant;

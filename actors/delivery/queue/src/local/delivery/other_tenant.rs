@@ -1,4 +1,4 @@
-//! Delivery to another tenant of this server: the message is copied into that tenant's spool, and is then delivered like any other
+//! Delivery to another tenant of this server: the message is copied into that tenant's queue, and is then delivered like any other
 //! message.
 
 use std::mem;
@@ -36,7 +36,7 @@ const ROUTING_LOOP: EnhancedCode = EnhancedCode::new(5, 4, 6);
 const MAILBOX_DISABLED: EnhancedCode = EnhancedCode::new(4, 2, 1);
 
 impl State {
-    /// Builds the command that copies the message into the spool of the tenant that now owns the recipient's address.
+    /// Builds the command that copies the message into the queue of the tenant that now owns the recipient's address.
     pub(super) async fn copy_to_tenant(&self, attempt: &DeliveryAttempt) -> AttemptResult {
         let original = attempt.spool.message.clone();
         let recipient = &attempt.spool.recipient;

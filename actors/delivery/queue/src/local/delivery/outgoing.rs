@@ -1,4 +1,4 @@
-//! Queues the mail that Sieve scripts send. Redirects, replies and notifications enter the spool as new messages.
+//! Queues the mail that Sieve scripts send. Redirects, replies and notifications enter the queue as new messages.
 
 use std::{fmt::Display, sync::Arc};
 

@@ -29,7 +29,8 @@ pub(super) struct SharedAnalysis {
 /// A cache of the accounts and the parsed messages of recent local deliveries. Clones share the cache.
 #[derive(Clone, Default)]
 pub struct RecentDeliveries {
-    /// Accounts that got mail recently, whose counters the store's committer therefore has in memory.
+    /// Accounts that got mail recently, whose counters the store's writer thread therefore has in memory, so that they need not be
+    /// prefetched from disk.
     accounts: Arc<Mutex<HashSet<AccountId>>>,
     /// An LRU cache of message analyses, with the most recently used message first.
     messages: Arc<Mutex<VecDeque<(MessageId, SharedAnalysis)>>>,

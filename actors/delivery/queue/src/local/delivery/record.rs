@@ -102,8 +102,8 @@ impl State {
         Ok(Box::new(Command::Settle(settle)))
     }
 
-    /// Prefetches the counters of an account that has had no mail lately, so that the store's committer thread does not wait for
-    /// the disk.
+    /// Prefetches the counters of an account that has had no mail lately, so that the store's single writer thread does not wait
+    /// for the disk.
     pub(super) async fn prefetch_account_counters(&self, command: &Command) -> Result<(), ActorError> {
         let node = &self.args.node;
         let account = match attempt_ending_command(command) {
@@ -164,8 +164,8 @@ impl State {
                     Box::pin(self.build_delivery_command(&attempt)).await
                 }
                 (Command::Batch(_), rejection) if is_for_list => match rejection {
-                    // The list member's record has changed, or the attempt has already ended. The queue rereads the due index to
-                    // find out.
+                    // The list member's record has changed, or the attempt has already ended. The queue finds out by checking in
+                    // the store whether the recipient is still due.
                     Rejected::Stale(_) | Rejected::NoSuchMessage | Rejected::NoSuchRecipient => break false,
                     Rejected::DailyLimit { .. } | Rejected::TenantInactive(_) => {
                         Err(sending_limit_failure(rejection).into())
@@ -184,8 +184,8 @@ impl State {
                 (Command::Deliver(_), rejection) => {
                     Box::pin(self.handle_rejected_deliver(&mut attempt, rejection)).await
                 }
-                // The spool record is damaged. The recipient stays in the due index, and is retried at the queue's next read of
-                // that index.
+                // The stored queue record is damaged. The recipient stays due, and is retried when the queue next looks for due
+                // recipients in the store.
                 (_, rejection @ (Rejected::Damaged(_) | Rejected::Unreadable(_))) => {
                     tracing::error!(target: "angarium::queue", message = %attempt.recipient.message, why = %rejection, "cannot read the spool");
                     break true;

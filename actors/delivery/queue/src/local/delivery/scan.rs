@@ -1,4 +1,5 @@
-//! Parses a message to build the summary from which IMAP lists it. A message is parsed once for all of its recipients.
+//! Parses a message to build its summary: the cached header fields from which IMAP lists the message without reading its text. A
+//! message is parsed once for all of its recipients.
 
 use std::sync::Arc;
 
@@ -181,7 +182,8 @@ impl ParsedForRecipient {
             Parsed::Whole
         };
         self.may_have_calendar = has_calendar_part(&found.summary);
-        // A summary that is too large is not stored, and is computed again when a client asks for it.
+        // A summary (the cached header fields for message listings) that is too large is not stored, and is computed again when a
+        // client asks for it.
         self.summary = if found.summary.len() <= MAX_SUMMARY_OCTETS {
             Some(found.summary.into())
         } else {

@@ -100,7 +100,7 @@ pub(super) struct ScriptResult {
     /// The reason why the message is junk for the account, or `None` if it is not junk.
     pub(super) junk: Option<String>,
     pub(super) private_fields: String,
-    /// The length in bytes of the header section in the spooled text.
+    /// The length in bytes of the header section in the stored text of the queued message.
     pub(super) header_octets: usize,
 }
 
@@ -118,8 +118,8 @@ impl ScriptJob {
             return Err(Problem::failed("the recipient or the account was deleted"));
         };
 
-        // Scripts get the steady time: a script may reply, redirect or discard by date, so a jump of the system clock must not
-        // affect it.
+        // Sieve scripts get the steady time (which ignores clock jumps): a script may reply, redirect or discard by date, so a jump
+        // of the system clock must not affect it.
         let time = QueueTime::of(&self.args.node.clock);
         let now = time.steady();
 
@@ -133,8 +133,8 @@ impl ScriptJob {
         }
 
         let account = ScriptEnvironment {
-            // For mail to a masked address, no sender counts as a colleague or contact. A reply that only those people get would
-            // tell them who owns the masked address.
+            // For mail to a masked address (a private alias), no sender counts as a colleague or contact. A reply that only those
+            // people get would tell them who owns the masked address.
             proven_sender: ProvenSender::from_verified_return_path(&self, store, &spooled)
                 .filter(|_| masking.is_none()),
             masking,
@@ -203,7 +203,8 @@ impl ScriptJob {
 /// The account and the message as the Sieve engine sees them during one delivery.
 struct ScriptEnvironment<'a> {
     job: &'a ScriptJob,
-    /// Set if the message was sent to a masked address. It hides the account's real addresses in the mail that scripts send.
+    /// Set if the message was sent to a masked address (a private alias). The value hides the account's real addresses in the mail
+    /// that scripts send.
     masking: Option<Masking>,
     /// The From address of automatic replies, unless a script names another address.
     answer_sender: EmailAddress,

@@ -25,8 +25,9 @@ struct SenderDomains {
 }
 
 impl SenderDomains {
-    /// Returns `None` for mail with a foreign author, whose DNS records the operator cannot fix. Also returns `None` for bounces
-    /// and automatic replies, because any stranger can have such mail sent to a server that refuses it.
+    /// Finds the domains by which receivers authenticate a message. Returns `None` for mail with a foreign author, whose DNS
+    /// records the operator cannot fix. Also returns `None` for bounces and automatic replies, because any stranger can have such
+    /// mail sent to a server that refuses it.
     fn of_own_mail(mail: &DueMail) -> Option<Self> {
         let ReversePath::Address(return_path) = &mail.return_path else {
             return None;
@@ -73,7 +74,8 @@ impl Delivery {
         Box::pin(self.record_refusal(mail, lease, results)).await
     }
 
-    /// After no server could be reached, records if one of the servers refused the session because of our reverse DNS.
+    /// Records a refusal of our reverse DNS, if no server could be reached and one of the servers refused the SMTP session for that
+    /// reason.
     pub(super) async fn record_refused_session(&self, target: &Target, unreachable: &Unreachable) {
         if let Some(refusal) = &unreachable.reverse_name {
             self.record_reverse_dns_refusal(target, &refusal.host, refusal.address, &refusal.reply)

@@ -55,7 +55,8 @@ pub(super) fn may_use_fallback(
         && matches!(is_suspect(view, tenant, account, now), Ok(false))
 }
 
-/// Whether no recipient has got the message, and the failure may be due to earlier messages on a reused connection.
+/// Whether the message should be tried again on a new connection: no recipient has got it, and the failure may be due to earlier
+/// messages on a reused connection.
 pub(super) fn needs_new_connection(results: &[RecipientResult]) -> bool {
     let may_have_arrived = results
         .iter()
@@ -76,7 +77,8 @@ fn is_deferred(result: &RecipientResult) -> bool {
     }
 }
 
-/// Whether no recipient has got the message, and at least one recipient has failed only temporarily.
+/// Whether another server of the domain should be tried: no recipient has got the message, and at least one recipient has failed
+/// only temporarily.
 pub(super) fn needs_other_server(results: &[RecipientResult]) -> bool {
     results.iter().all(Result::is_err) && results.iter().any(is_deferred)
 }
@@ -100,8 +102,8 @@ pub(super) fn find_block_reply(
         block = Some(reply);
     }
 
-    // Servers repeat the envelope addresses in their replies, so a sender could plant the words of a block in an address. Ignore
-    // the block in that case.
+    // Servers repeat the envelope addresses in their replies, so a sender could write the typical wording of an IP block into an
+    // address. In that case, do not take the reply for a block of our IP address.
     let mut addresses = Vec::from_iter(mail.recipients.iter().map(|(_, to)| &to.address));
     if let ReversePath::Address(sender) = &mail.return_path {
         addresses.push(sender);

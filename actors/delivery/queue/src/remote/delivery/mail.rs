@@ -1,4 +1,4 @@
-//! Reads the messages of a remote delivery from the spool.
+//! Reads the messages of a remote delivery from the store, with their due recipients.
 
 use std::{
     collections::VecDeque,
@@ -58,7 +58,7 @@ pub(super) struct DueMail {
     pub(super) may_use_fallback: bool,
     /// The local address that forwards the message, or `None` if it is not forwarded. All recipients here have the same forwarder.
     pub(super) forwarder: Option<Forwarder>,
-    /// Whether any stranger can make this server send such mail, as with forwarded mail and bounces. Replies to such mail must not
+    /// Whether any outsider can make this server send such mail, as with forwarded mail and bounces. Replies to such mail must not
     /// affect the users' own mail.
     pub(super) is_caused_by_stranger: bool,
     /// Whether the message contains a secret link, so that the replies of other servers are recorded without their text.
@@ -275,8 +275,8 @@ impl DueMail {
     }
 }
 
-/// Whether a stranger can cause this message: it is forwarded mail, or this server's automatic answer to other mail. Does blocking
-/// reads of the store.
+/// Whether any outsider can make this server send such a message: it is forwarded mail, or this server's automatic answer to other
+/// mail. Does blocking reads of the store.
 fn is_caused_by_stranger(view: &View, tenant: TenantId, mail: &DueMail) -> bool {
     if mail.message.login.is_some() {
         return false;
@@ -290,8 +290,8 @@ fn is_caused_by_stranger(view: &View, tenant: TenantId, mail: &DueMail) -> bool 
         Priority::Low => true,
         // With normal priority, the null return path marks bounces and automatic replies.
         Priority::Normal => mail.return_path == ReversePath::Null,
-        // Of this server's high-priority mail, only a notice about another message counts as caused by a stranger. An alert does
-        // not, because it must not wait behind forwarded mail.
+        // Of this server's high-priority mail, only a notice about another message counts as mail that an outsider can trigger,
+        // which is queued with forwarded mail. An alert does not, because it must not wait behind forwarded mail.
         Priority::High => {
             matches!(read_arrival(view, tenant, mail.id), Ok(Some(arrival)) if arrival.made_from().is_some())
         }

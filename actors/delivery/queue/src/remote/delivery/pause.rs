@@ -2,7 +2,7 @@
 //! attempt is counted, except for recipients whose senders must get a delay notice or a bounce.
 //!
 //! A failure that concerns only a part of the domain's mail defers single messages instead. So does every failure of mail that
-//! strangers cause.
+//! outsiders can trigger, such as forwarded mail and bounces.
 
 use message::{ReversePath, time::Timestamp};
 use store::{
@@ -27,7 +27,8 @@ use crate::{
     time::QueueTime,
 };
 
-/// Collects the facts about a message that decide which of a receiving site's pauses apply to it.
+/// Collects the facts about a message that decide whether a pause in sending to a provider applies to it. A pause can be for all
+/// mail, for forwarded mail, or for one sending domain.
 pub(super) fn origin_of_mail<'m>(mail: &'m DueMail, progress: &DeliveryProgress) -> MailOrigin<'m> {
     let domain = match &mail.return_path {
         ReversePath::Address(address) => address.domain().name(),
@@ -91,8 +92,8 @@ impl Delivery {
         let pauses_domain = match (unreachable.until, awaited) {
             _ if unreachable.status.class == 5 => false,
             (_, Some(awaited)) if !is_key_for_all_mail(&awaited.name) => false,
-            // No connection was tried: a limit that applies to all mail (a receiving site's pause, or the daily warm-up limit) was
-            // in force before this message.
+            // No connection was tried: a limit that applies to all mail was already in force, either a pause in sending to the
+            // provider or the daily limit of IP warm-up.
             (Some(_), _) => !self.has_several_routes(progress),
             (None, _) => self.may_pause_domain(mail, progress),
         };

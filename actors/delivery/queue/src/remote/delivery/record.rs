@@ -102,8 +102,8 @@ impl Delivery {
             .store
             .propose(Proposal::new(id, at, Command::Settle(Settle::clone(settle))));
 
-        // Retries after an overload run in a task that outlives the queue. If the result were lost with the queue, the message
-        // would be sent again.
+        // If the store is overloaded, the command is submitted again by a task that outlives the queue actor. If the result were
+        // lost with the queue, the message would be sent again.
         let store = self.node.store.clone();
         let repeated = Arc::clone(settle);
         let answer = async move {
@@ -119,8 +119,8 @@ impl Delivery {
         self.pool.uncommitted_results().track(settle.message, answer)
     }
 
-    /// Waits until the store has committed the results for a message, and notes in `summary` whether the message needs another
-    /// delivery.
+    /// Waits until the store has committed the results for a message, and notes in `summary` (the delivery task's report to its
+    /// queue) whether the message needs another delivery.
     pub(super) async fn wait_for_all_commits(
         &self,
         mail: &DueMail,
@@ -161,8 +161,8 @@ impl Delivery {
                     return true;
                 }
 
-                // The outcome is unknown, so resubmit the command. If the first command was applied after all, the store rejects
-                // the repetition.
+                // It is unknown whether the store has committed the result, so submit the command again. If the first command was
+                // applied after all, the store rejects the repetition.
                 Err(ProposeError::Unknown) if self.node.cluster.is_some() => sleep(OVERLOAD_PAUSE).await,
                 Err(error @ ProposeError::Rejected(Rejected::Stale(_))) if is_delivered => {
                     // An administrator has released the message meanwhile, which used up the attempt number. Record the delivery

@@ -90,7 +90,7 @@ impl Delivery {
         else {
             return Ok(false);
         };
-        // No other task sets `seven_bit`, so this stores the new value.
+        // No other task sets the cached 7-bit conversion, so `get_or_init` always stores the conversion that was just signed.
         mail.seven_bit.get_or_init(|| rewritten);
         Ok(true)
     }

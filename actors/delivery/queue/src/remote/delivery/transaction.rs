@@ -36,7 +36,8 @@ impl Delivery {
     ) -> Result<Vec<Outcome>, AttemptEnd> {
         let mail_origin = origin_of_mail(mail, progress);
         let is_suitable = |lease: &mut Lease| {
-            // An envelope that was pipelined must be completed, even if a pause has begun since.
+            // If MAIL and RCPT of this message were already pipelined, its transaction must be completed, even if sending to the
+            // provider has been paused since.
             let may_send = lease.connection.has_begun || !self.pool.is_paused(lease, mail_origin);
             may_send && lease.is_usable() && lease.target == *target
         };
@@ -87,8 +88,8 @@ impl Delivery {
         }
     }
 
-    /// Leases a connection for a message into `progress`. Returns `false` if too many queues wait for the receiving site, or the
-    /// queue is shutting down.
+    /// Takes a connection for a message from the pool, and stores it in `progress`. Returns `false` if too many queues wait for the
+    /// receiving site, or the queue is shutting down.
     async fn connect(
         &self,
         mail: &DueMail,
@@ -175,8 +176,8 @@ impl Delivery {
         }
 
         if let Some(reason) = lost {
-            // The recipients are deferred even though the domain is paused. If this message causes the failure, other messages must
-            // come first after the pause.
+            // Pause the domain, and defer this message's recipients as well: if this message causes the failure, other messages
+            // must be tried first after the pause.
             if self.may_pause_domain(mail, progress) {
                 self.pause_domain(&reason, None, progress).await;
                 if let Some(limit) = lowered_limit {

@@ -25,7 +25,7 @@ pub struct ChosenRoute<'c> {
 }
 
 impl<'c> ChosenRoute<'c> {
-    /// Creates a chosen route for which no fallback is in use.
+    /// Wraps a message's usual route, for the case that no fallback relay replaces it.
     #[must_use]
     pub const fn new(usual: Option<&'c RouteConfig>) -> Self {
         Self {

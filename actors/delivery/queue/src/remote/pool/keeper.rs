@@ -23,7 +23,7 @@ pub struct PoolKeeper;
 
 /// The actor messages that [`PoolKeeper`] handles.
 pub enum Msg {
-    /// The sweep timer has fired: close the connections that have been idle for too long.
+    /// The periodic timer has fired: close the connections that have been idle for too long.
     Sweep,
 }
 
@@ -33,7 +33,8 @@ pub struct State {
     timer: Timer,
     quits: Tasks,
     _waker: Tasks,
-    /// Set while the pool's saved state (warm-up, pauses and blocks) could not be loaded from the store. Each sweep tries again.
+    /// Set while the pool's saved state (warm-up, pauses and blocks) could not be loaded from the store. Loading is tried again at
+    /// each periodic check for idle connections.
     is_stale: bool,
 }
 
@@ -78,7 +79,8 @@ impl Actor for PoolKeeper {
         if state.is_stale {
             state.is_stale = state.pool.load_saved_state().await.is_err();
         }
-        // Check the waiting queues on every sweep, because the previous check may have failed.
+        // Each time this timer fires, also check whether queues wait for a pause that has already ended, because the previous check
+        // may have failed.
         state.pool.request_waiter_check();
         if let Some(since) = Instant::now().checked_sub(IDLE_TIMEOUT) {
             state.close_idle_connections(since);

@@ -1,4 +1,4 @@
-//! Begins, checks and ends the pauses during which a receiving site gets no mail.
+//! Begins, checks and ends the pauses during which a receiving site (the mail servers of one provider) gets no mail from us.
 //!
 //! Each pause has one record: the [`Site`]'s own record if the pause is for all mail, and otherwise a record for that class of
 //! [`TrafficClass`]. Queues only remember until when they need not ask again, and [`waiters`](super::waiters) wakes them if the pause
@@ -77,8 +77,9 @@ impl ConnectionPool {
         Ok(())
     }
 
-    /// Counts the failure of an attempt that began at `begun` against a class of mail, which may start a pause. Returns the
-    /// receiving site's throttling record if the failure counts against all mail.
+    /// Counts the failure of an attempt that began at `begun` against a class of mail (all mail, forwarded mail, or the mail of one
+    /// sending domain), which may pause that class. Returns the receiving site's throttling record if the failure counts against
+    /// all mail.
     pub(super) async fn count_failure(
         &self,
         site: &Site,

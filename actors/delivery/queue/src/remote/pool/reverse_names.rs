@@ -87,7 +87,8 @@ impl ConnectionPool {
         });
     }
 
-    /// Our IP address as the server at `peer` sees it, or a description of that address if NAT or an edge hides it from us.
+    /// Our IP address as the server at `peer` sees it, or a description of that address if NAT or an edge (a front proxy that lends
+    /// us its IP address) hides it from us.
     pub(in crate::remote) fn own_address_text(
         &self,
         source: &MailSource,
@@ -106,7 +107,8 @@ impl ConnectionPool {
         }
     }
 
-    /// The public IP address from which a mail source reaches the Internet, if that address is known.
+    /// The public IP address from which a mail source (an EHLO name with its local IP addresses) reaches the Internet, if that
+    /// address is known.
     fn public_address(&self, source: &MailSource, version: IpVersion) -> Option<IpAddr> {
         let address = if !source.addresses.is_empty() {
             find_address_of_version(&source.addresses, version)
@@ -118,7 +120,8 @@ impl ConnectionPool {
         address.filter(|address| is_public(*address))
     }
 
-    /// Returns the IP version that a mail source should avoid because its reverse DNS is missing. The result is cached.
+    /// Returns the IP version that a mail source (an EHLO name with its local IP addresses) should avoid because its reverse DNS is
+    /// missing. The result is cached.
     async fn find_ip_version_to_avoid(&self, dns: &Resolver, source: &MailSource) -> Option<IpVersion> {
         // The lock is held during the DNS lookups, so that only one delivery makes them.
         let mut checked = self.0.checked_sources.0.lock().await;

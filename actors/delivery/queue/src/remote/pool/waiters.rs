@@ -43,7 +43,8 @@ const MAX_WOKEN_RECIPIENTS: usize = 100_000;
 /// How many wake-up commands are submitted to the store concurrently.
 const MAX_CONCURRENT_COMMANDS: usize = 256;
 
-/// The sleep after each check of the waiting queues, so that one check covers all queues that have registered meanwhile.
+/// The sleep after each check for queues whose pause has ended early, so that one check covers all queues that have registered
+/// meanwhile.
 const WAITING_QUEUE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ConnectionPool {
@@ -73,7 +74,7 @@ impl ConnectionPool {
     pub(super) async fn wake_waiters(self) {
         loop {
             self.0.review.notified().await;
-            // Only the leader wakes queues, because the limits in the memory of other nodes are outdated.
+            // Only the leader wakes queues, because the other cluster nodes have only outdated copies of the pauses in memory.
             if !self.0.node.is_leading() {
                 continue;
             }

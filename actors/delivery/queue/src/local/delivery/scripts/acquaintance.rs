@@ -19,7 +19,8 @@ pub(super) struct ProvenSender<'a> {
 }
 
 impl<'a> ProvenSender<'a> {
-    /// Returns `None` unless SPF, DKIM or a login has verified the return path. Mail that skipped the checks counts as unverified.
+    /// Returns the sender of a message, or `None` unless SPF, DKIM or a login has verified its return path. Mail that skipped the
+    /// checks counts as unverified.
     pub(super) fn from_verified_return_path(
         job: &'a ScriptJob,
         store: &'a Store,

@@ -9,8 +9,8 @@ use super::SpamFindings;
 /// On the `spamtest` percent scale, junk scores at least this value and other mail scores less, so that one threshold in a script
 /// fits all filters.
 const JUNK_PERCENT: u8 = 50;
-/// Converts the scores of the built-in signals, rspamd and SpamAssassin to percent. By default these filters call 5 or 6 points
-/// spam.
+/// Converts the scores of the built-in scoring rules, rspamd and SpamAssassin to percent. By default these filters call 5 or 6
+/// points spam.
 const PERCENT_PER_POINT: f64 = 10.0;
 
 pub(super) fn build_sieve_test_values(
