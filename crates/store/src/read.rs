@@ -31,6 +31,7 @@ pub mod threads;
 pub mod trail;
 pub mod webhook;
 
+pub(crate) mod correspondents;
 mod table;
 
 use message::id::{BlobId, TenantId};

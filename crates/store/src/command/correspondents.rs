@@ -3,22 +3,18 @@
 //!
 //! Searching the Sent mailbox instead would miss mail from clients that keep no copy there.
 
-use message::{
-    EmailAddress,
-    id::{AccountId, TenantId},
-};
+use message::id::{AccountId, TenantId};
 
 use super::Spooled;
+pub use crate::read::correspondents::has_written_to;
 use crate::{
     apply::{Rejected, Transaction},
-    key::{Key, collection::CORRESPONDENTS},
-    read::{ReadError, undamaged},
+    key::collection::{correspondent_key_and_digest, correspondents_key},
     record::{
         collection::Correspondents,
         marks::{self, Mark},
         spool::Route,
     },
-    view::View,
 };
 
 /// The protocol name recorded in the history of a reply to a calendar invitation. The recipient of such a reply is not
@@ -34,16 +30,6 @@ pub const TOO_MANY_NEW: &str = marks::TOO_MANY_NEW_RECIPIENTS_TEXT;
 const DIGESTS_PER_RECORD: usize = 16;
 /// How many recipients of one message are remembered, so that a mass mailing does not displace all other correspondents.
 const MAX_REMEMBERED_RECIPIENTS: usize = 20;
-
-fn record_key(tenant: TenantId, account: AccountId, number: u8) -> Key {
-    CORRESPONDENTS.named(tenant, &format!("{account}/{number:02x}"))
-}
-
-/// Returns the key of the record in which an address belongs, and the digest of the address.
-fn record_key_and_digest(tenant: TenantId, account: AccountId, address: &EmailAddress) -> (Key, [u8; 8]) {
-    let [number, a, b, c, d, e, f, g, h, ..] = *blake3::hash(address.lookup_key().as_bytes()).as_bytes();
-    (record_key(tenant, account, number), [a, b, c, d, e, f, g, h])
-}
 
 /// Remembers the recipients of a submitted message as correspondents of its sender, except local recipients of the same tenant.
 pub(super) fn remember_recipients(spooled: &Spooled, tx: &mut Transaction<'_>) -> Result<(), Rejected> {
@@ -64,7 +50,7 @@ pub(super) fn remember_recipients(spooled: &Spooled, tx: &mut Transaction<'_>) -
     let recipients = spooled.recipients.iter();
     let others = recipients.filter(|to| !matches!(to.route, Route::Local(_) | Route::Discard));
     for to in others.take(MAX_REMEMBERED_RECIPIENTS) {
-        let (key, digest) = record_key_and_digest(spooled.tenant, account, &to.address);
+        let (key, digest) = correspondent_key_and_digest(spooled.tenant, account, &to.address);
         let Correspondents(mut digests) = tx.find_undamaged(&key)?.unwrap_or_default();
         if !digests.contains(&digest) {
             digests.truncate(DIGESTS_PER_RECORD - 1);
@@ -80,22 +66,10 @@ pub(super) fn delete_correspondents_of_account(
     account: AccountId,
     tx: &mut Transaction<'_>,
 ) -> Result<(), Rejected> {
-    for key in (0..=u8::MAX).map(|number| record_key(tenant, account, number)) {
+    for key in (0..=u8::MAX).map(|number| correspondents_key(tenant, account, number)) {
         if tx.exists(&key)? {
             tx.delete(key);
         }
     }
     Ok(())
-}
-
-/// Whether an address outside of the tenant is among the remembered recipients of an account's mail.
-pub fn has_written_to(
-    view: &View,
-    tenant: TenantId,
-    account: AccountId,
-    address: &EmailAddress,
-) -> Result<bool, ReadError> {
-    let (key, digest) = record_key_and_digest(tenant, account, address);
-    let known = undamaged(view, &key)?;
-    Ok(known.is_some_and(|Correspondents(digests)| digests.contains(&digest)))
 }

@@ -1,7 +1,10 @@
 //! Keys of collections (calendars, address books and file folders) and their items. A collection has the same type of id as a
 //! mailbox, but has tables of its own, so that no code that reads mail can find a collection.
 
-use message::id::{AccountId, MailboxId, TenantId};
+use message::{
+    EmailAddress,
+    id::{AccountId, MailboxId, TenantId},
+};
 
 use super::{Key, Partition, Table, TableId, mailbox::MailboxKey, tables};
 use crate::record::{
@@ -59,6 +62,24 @@ pub(crate) fn collection_list_key(tenant: TenantId, account: AccountId) -> Key {
 /// Returns the key of a deleted collection's tombstone. The tombstones of a tenant share a prefix, so that one scan finds them.
 pub(crate) fn tombstone(tenant: TenantId, collection: MailboxId) -> Key {
     COLLECTION_TOMBSTONES.key(tenant, Partition::OF_TENANT, &[collection.as_bytes()])
+}
+
+/// Returns the key of one of the 256 records that hold the hashes of the addresses that an account has written to.
+pub(crate) fn correspondents_key(tenant: TenantId, account: AccountId, number: u8) -> Key {
+    CORRESPONDENTS.named(tenant, &format!("{account}/{number:02x}"))
+}
+
+/// Returns the key of the record in which a correspondent's address belongs, and the digest of the address.
+pub(crate) fn correspondent_key_and_digest(
+    tenant: TenantId,
+    account: AccountId,
+    address: &EmailAddress,
+) -> (Key, [u8; 8]) {
+    let [number, a, b, c, d, e, f, g, h, ..] = *blake3::hash(address.lookup_key().as_bytes()).as_bytes();
+    (
+        correspondents_key(tenant, account, number),
+        [a, b, c, d, e, f, g, h],
+    )
 }
 
 impl MailboxKey {
