@@ -4,30 +4,21 @@
 //! of the command that refers to the blob, and the sync of that command covers all chunks. Chunks that no command refers to are
 //! deleted.
 
-mod base64_runs;
 mod bucket;
-pub(crate) mod chunk;
-pub(crate) mod cipher;
-mod compression;
+mod decoding;
 mod direct;
 mod held;
 pub(crate) mod key_changes;
 pub(crate) mod keyring;
-mod pending;
 mod reader;
 mod writer;
 
-use bytes::Bytes;
 use message::id::BlobId;
-use serde::{Deserialize, Serialize};
 
 pub use self::{
     bucket::{Bucket, BucketError, DirectUpload, LoadedObject, OBJECTS_AT_ONCE},
-    chunk::has_checksum as is_intact_chunk,
-    cipher::EncryptionError,
     key_changes::NewRecoveryKey,
     keyring::MasterKeySource,
-    pending::PendingBlob,
     reader::{BlobReader, LocatedChunk},
     writer::BlobWriter,
 };
@@ -36,20 +27,13 @@ pub(crate) use self::{
     keyring::{Keyring, is_encrypted, key_records},
     reader::locate,
 };
-pub use crate::record::blob::BlobRef;
-use crate::{engine::StoreError, record::trail::Headline};
-
-/// A blob (the data of a message) whose writing is complete. The value goes into the command that stores the reference to the
-/// blob. "Sealed" here means complete, not encrypted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SealedBlob {
-    /// The reference to the blob that records will store.
-    pub blob: BlobRef,
-    /// The blob's last chunk in its stored form. It is written together with the command.
-    pub last_chunk: Bytes,
-    /// The message's Subject and Message-ID, taken from the first chunk, to be recorded in the message's delivery history.
-    pub headline: Headline,
-}
+use crate::engine::StoreError;
+pub use crate::{
+    chunk::has_checksum as is_intact_chunk,
+    cipher::EncryptionError,
+    pending_blob::{PendingBlob, SealedBlob},
+    record::blob::BlobRef,
+};
 
 /// Why a blob cannot be written or read.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -42,12 +42,15 @@ pub mod upgrade;
 pub mod verify;
 pub mod view;
 
+mod chunk;
+mod cipher;
 mod committer;
 mod format;
 mod layout;
 mod literal;
 mod mark;
 mod outage;
+mod pending_blob;
 mod queue;
 mod rebuild;
 mod shared;

@@ -21,8 +21,8 @@ pub use self::{
     sealer::Sealer,
 };
 use crate::{
-    blob::{EncryptionError, Keyring, chunk, keyring::KeyRecords},
-    disk,
+    blob::{EncryptionError, Keyring, keyring::KeyRecords},
+    chunk, disk,
     engine::{Group, StoreError, Write},
     format::SEALED_FORMAT,
     key::{

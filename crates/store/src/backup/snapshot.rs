@@ -23,7 +23,7 @@ use super::{
     segment::{read_record, write_record},
 };
 use crate::{
-    blob::chunk,
+    chunk,
     disk::{self, Lock},
     engine::{Engine as _, StoreError, Write, fjall::FjallEngine, sequence},
     format::{FORMAT, FORMAT_4},

@@ -6,8 +6,9 @@ use std::{any::Any, pin::Pin};
 use bytes::Bytes;
 use message::id::CommandId;
 
-use super::{BlobError, chunk};
+use super::BlobError;
 use crate::{
+    chunk,
     key::blob,
     read::undamaged,
     record::{

@@ -10,8 +10,9 @@
 use bytes::Bytes;
 use message::id::{BlobId, Id, TenantId};
 
-use super::{BlobError, BucketError, LoadedObject, PendingBlob, SealedBlob, chunk, is_encrypted};
+use super::{BlobError, BucketError, LoadedObject, PendingBlob, SealedBlob, is_encrypted};
 use crate::{
+    chunk,
     command::{Batch, Command, MAX_BATCH, Offload, Save},
     key::encryption::sealed_marker_key,
     record::{

@@ -5,11 +5,9 @@ use message::{
     time::Timestamp,
 };
 
-use super::{
-    cipher::{AesKey, EncryptionError, random},
-    keyring::{self, wrap},
-};
+use super::keyring::{self, wrap};
 use crate::{
+    cipher::{AesKey, EncryptionError, random},
     command::{Batch, Command, Proposal, Save},
     engine::StoreError,
     key::{

@@ -14,8 +14,8 @@ use bytes::Bytes;
 use message::{id::TenantId, time::Timestamp};
 use parking_lot::RwLock;
 
-use super::cipher::{AesKey, EncryptionError, random};
 use crate::{
+    cipher::{AesKey, EncryptionError, random},
     engine::{Engine, Group, StoreError, Write},
     key::{
         Key, SYSTEM_TENANT,

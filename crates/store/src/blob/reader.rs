@@ -5,8 +5,9 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use message::id::{BlobId, TenantId};
 
-use super::{BlobError, BlobRef, Bucket, BucketError, chunk::ChunkAddress};
+use super::{BlobError, BlobRef, Bucket, BucketError};
 use crate::{
+    chunk::ChunkAddress,
     key::{Key, blob},
     read::bucket::object,
     record::bucket::StoredObject,

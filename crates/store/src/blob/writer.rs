@@ -5,18 +5,14 @@ use std::sync::{Arc, atomic::Ordering::SeqCst};
 use bytes::Bytes;
 use message::id::{BlobId, TenantId};
 
-use super::{
-    BlobError, BlobRef, SealedBlob,
+use super::{BlobError, BlobRef, SealedBlob, key_changes::new_tenant_key, keyring::is_encrypted};
+use crate::{
     chunk::{self, BlobCipher, Packing},
     cipher::{EncryptionError, random},
-    key_changes::new_tenant_key,
-    keyring::is_encrypted,
-    pending::{DiscardChunks, PendingBlob},
-};
-use crate::{
     engine::StoreError,
     key::{Key, blob},
     options::{MAX_CHUNK_OCTETS, MIN_CHUNK_OCTETS, Options},
+    pending_blob::{DiscardChunks, PendingBlob},
     propose::ProposeError,
     queue::Task,
     record::trail::Headline,

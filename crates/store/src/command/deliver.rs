@@ -18,11 +18,11 @@ use super::{
 };
 use crate::{
     apply::{Appended, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
-    blob::PendingBlob,
     key::{
         mailbox::MailboxKey,
         trail::{TRACKED, TrailKey},
     },
+    pending_blob::PendingBlob,
     record::{
         mailbox::{Flags, MessageSummary},
         spool::{MAX_FACT_OCTETS, RecipientNumber, SpoolMessage},

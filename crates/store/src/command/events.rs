@@ -18,13 +18,14 @@ use super::{
 };
 use crate::{
     apply::{Appended, Change, Outcome, Rejected, Transaction, change::MailboxEvent, check_limit},
-    blob::{BlobRef, chunk},
+    chunk,
     key::{
         SYSTEM_TENANT,
         spool::{DueKey, message as message_key, recipient as recipient_key},
         webhook::webhooks as webhooks_key,
     },
     record::{
+        blob::BlobRef,
         collection::{AccessLevel, CollectionRow, CollectionState},
         event::{Event, EventData, EventType, MailboxFacts, MessageFacts, derived_id},
         reason::ReasonKind,

@@ -19,11 +19,11 @@ use super::{
 };
 use crate::{
     apply::{Copied, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
-    blob::PendingBlob,
     key::{
         blob::blob as blob_key,
         mailbox::{MailboxKey, account_state, tenant_state},
     },
+    pending_blob::PendingBlob,
     record::{
         blob::BlobRow,
         mailbox::{

@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 use super::references::{add_blob, add_reference, release_blob};
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, check_limit, rejected::Noun},
-    blob::PendingBlob,
     key::{
         blob::blob as blob_key,
         mailbox::{MailboxKey, account_state, tenant_state},
     },
+    pending_blob::PendingBlob,
     record::{
         collection::{
             CollectionState, IndexedItem, Item, ItemContent, MAX_DEPTH, MAX_INLINE_OCTETS, MAX_ITEMS,

@@ -9,13 +9,16 @@ use message::id::{BlobId, TenantId};
 use super::offload::release_object;
 use crate::{
     apply::{Change, MAX_WRITES, Rejected, Transaction, rejected::Noun},
-    blob::BlobRef,
     key::{
         blob::{blob as blob_key, chunk as chunk_key, upload as upload_key},
         bucket::object as object_key,
         mailbox::blob_tombstone,
     },
-    record::{blob::BlobRow, bucket::CHUNKS_PER_OBJECT, mailbox::BlobTombstone},
+    record::{
+        blob::{BlobRef, BlobRow},
+        bucket::CHUNKS_PER_OBJECT,
+        mailbox::BlobTombstone,
+    },
 };
 
 /// Message data with at most this many chunks is deleted at once when its last reference is released. Larger data gets a deletion

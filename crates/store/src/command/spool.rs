@@ -17,14 +17,15 @@ use super::{
 };
 use crate::{
     apply::{Change, Outcome, Rejected, Transaction, check_limit},
-    blob::{BlobRef, SealedBlob},
     key::{
         Key,
         spool::{DueKey, message as message_key, recipient as recipient_key},
         trail::TrailKey,
     },
+    pending_blob::SealedBlob,
     record::{
         self,
+        blob::BlobRef,
         spool::{
             Arrival, Due, MAX_FACT_OCTETS, MAX_RECIPIENTS, MAX_SCREENING_OCTETS, MAX_SIGNATURES_OCTETS,
             MAX_VERDICTS, Priority, RecipientNumber, RecipientState, Screening, SpoolMessage, SpoolRecipient,

@@ -954,7 +954,7 @@ fn held(number: u64) -> Command {
     (spooled.due, spooled.arrival.login) = (ON_RELEASE, Some(account()));
     // Salvage reads the data.
     spooled.blob.checksum = *blake3::hash(&[0; 4096]).as_bytes();
-    accept.last_chunk = crate::blob::chunk::encode(&[0; 4096], crate::blob::chunk::Packing::None, None);
+    accept.last_chunk = crate::chunk::encode(&[0; 4096], crate::chunk::Packing::None, None);
     let submission = SubmittedMail {
         message: message_id(number),
         identity: String::new(),

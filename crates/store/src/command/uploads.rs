@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::references::{add_blob, release_blob};
 use crate::{
     apply::{Outcome, Rejected, Transaction},
-    blob::PendingBlob,
     key::{jmap::UPLOADED_BLOBS, mailbox::account_state},
+    pending_blob::PendingBlob,
     record::jmap::{MAX_UPLOADS, UploadedBlobs, is_expired_upload},
 };
 

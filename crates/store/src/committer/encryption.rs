@@ -5,7 +5,9 @@ use message::id::{BlobId, TenantId};
 use super::Batch;
 use crate::{
     apply::{Rejected, Writes},
-    blob::{chunk, cipher::AesKey, key_changes::new_tenant_key},
+    blob::key_changes::new_tenant_key,
+    chunk,
+    cipher::AesKey,
     key::{Key, blob::CHUNKS, bucket::OBJECTS, encryption::WRAPPED_KEYS, tenant::ONLY},
     sealing::{needs_encryption, unreadable},
 };

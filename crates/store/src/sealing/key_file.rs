@@ -16,10 +16,10 @@ use super::Sealer;
 use crate::{
     blob::{
         EncryptionError, MasterKeySource,
-        cipher::AesKey,
         key_changes::unexpected_encoding_error,
         keyring::{self, KeyRecords},
     },
+    cipher::AesKey,
     disk,
     engine::StoreError,
     key::{

@@ -9,9 +9,10 @@ use message::id::{CommandId, Id};
 use super::needs_encryption;
 use crate::{
     blob::{
-        BucketError, EncryptionError, LoadedObject, OBJECTS_AT_ONCE, chunk,
+        BucketError, EncryptionError, LoadedObject, OBJECTS_AT_ONCE,
         key_changes::{build_encryption_marker_command, unexpected_encoding_error},
     },
+    chunk,
     command::{Command, Offload, Proposal},
     engine::StoreError,
     key::{Key, KeyRange, Keyspace, bucket::OBJECTS, encryption::COMPLETE},

@@ -3,10 +3,7 @@
 use message::id::Id;
 
 use crate::{
-    blob::{
-        EncryptionError,
-        cipher::{AesKey, random},
-    },
+    cipher::{AesKey, EncryptionError, random},
     record::fetching::PasswordKey,
 };
 

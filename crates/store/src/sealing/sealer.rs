@@ -9,7 +9,7 @@ use std::fmt;
 
 use aws_lc_rs::aead::{Aad, LessSafeKey, NONCE_LEN, Nonce};
 
-use crate::blob::cipher::AesKey;
+use crate::cipher::AesKey;
 
 const HEAD_BYTES: usize = 1 + NONCE_LEN;
 const TAG_BYTES: usize = 16;

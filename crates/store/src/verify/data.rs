@@ -5,7 +5,8 @@ use message::id::{BlobId, TenantId};
 
 use super::Finding;
 use crate::{
-    blob::{BlobError, BlobRef, EncryptionError, chunk},
+    blob::{BlobError, BlobRef, EncryptionError},
+    chunk,
     engine::StoreError,
     key::{
         KeyRange,

@@ -39,7 +39,7 @@ pub(super) fn compress(raw: &[u8], level: i32) -> Option<Vec<u8>> {
 }
 
 /// Decompresses `packed`. Returns `None` if the data is invalid, or the result would be longer than `length` bytes.
-pub(super) fn decompress(packed: &[u8], length: usize) -> Option<Vec<u8>> {
+pub(crate) fn decompress(packed: &[u8], length: usize) -> Option<Vec<u8>> {
     let spare = DECOMPRESSORS.lock().pop();
     let mut decompressor = spare.unwrap_or_default();
     let raw = decompressor.decompress(packed, length);

@@ -2,28 +2,31 @@
 //! may be encrypted. The header, with sizes in bytes:
 //!
 //! version (1) · method (1) · length before compression (4, big-endian) · CRC-32 of all other bytes (4, big-endian)
+//!
+//! This module encodes chunks and checks their headers. `blob/decoding.rs` decodes them, with the keys of the store.
+
+pub(crate) mod base64_runs;
+pub(crate) mod compression;
 
 use bytes::Bytes;
 use invariant::Invariant;
 use message::id::{BlobId, TenantId};
 
-use super::{
-    BlobError, base64_runs,
+use self::compression::compress;
+use crate::{
     cipher::{AesKey, ENCRYPTION_OVERHEAD_BYTES, EncryptionError, random},
-    compression::{compress, decompress},
-    keyring::{KeyRecords, Keyring},
+    options::{Compression, MAX_CHUNK_OCTETS},
 };
-use crate::options::{Compression, MAX_CHUNK_OCTETS};
 
 const VERSION: u8 = 1;
-const METHOD_STORED: u8 = 0;
-const METHOD_ZSTD: u8 = 1;
+pub(crate) const METHOD_STORED: u8 = 0;
+pub(crate) const METHOD_ZSTD: u8 = 1;
 /// The value of the header's method byte for a chunk whose base64 lines are stored in decoded form; see [`base64_runs`]. Versions
 /// before store format 5 report such a chunk as damaged.
-const METHOD_BASE64: u8 = 2;
+pub(crate) const METHOD_BASE64: u8 = 2;
 /// The bit that is set in the method byte of an encrypted chunk.
-const ENCRYPTED_BIT: u8 = 0x80;
-const HEADER_BYTES: usize = 10;
+pub(crate) const ENCRYPTED_BIT: u8 = 0x80;
+pub(crate) const HEADER_BYTES: usize = 10;
 const CHECKSUM_OFFSET: usize = 6;
 
 /// Identifies a chunk by its tenant, its blob, and its number within the blob.
@@ -32,10 +35,10 @@ pub(crate) type ChunkAddress = (TenantId, BlobId, u32);
 /// Encrypts the chunks of one blob.
 #[derive(Debug)]
 pub(crate) struct BlobCipher {
-    pub(super) key: AesKey,
+    pub(crate) key: AesKey,
     /// The base value from which each chunk's AES-GCM nonce is derived. It is random for each attempt to write the blob, because
     /// a retry may write other bytes under the same blob id.
-    pub(super) nonce: [u8; 12],
+    pub(crate) nonce: [u8; 12],
 }
 
 /// How the content of a chunk is compressed.
@@ -154,7 +157,7 @@ fn assemble_stored_chunk(
 
 /// The additional authenticated data for a chunk's encryption. It keeps a chunk from being moved to another tenant, blob or
 /// position.
-fn authenticated_data(stored: &[u8], (tenant, id, number): ChunkAddress) -> Vec<u8> {
+pub(crate) fn authenticated_data(stored: &[u8], (tenant, id, number): ChunkAddress) -> Vec<u8> {
     let head = stored
         .get(..CHECKSUM_OFFSET)
         .expect_or_default("the head has been written or checked");
@@ -185,42 +188,6 @@ pub(crate) fn verify_and_read_header(stored: &[u8]) -> Result<(u8, usize), &'sta
     Ok((method, length))
 }
 
-impl Keyring {
-    /// Verifies, decrypts and decompresses a stored chunk.
-    pub(crate) fn open(
-        &self,
-        records: KeyRecords<'_>,
-        address: ChunkAddress,
-        stored: &Bytes,
-    ) -> Result<Bytes, BlobError> {
-        let (tenant, id, chunk) = address;
-        let damaged = |why| BlobError::Damaged { id, chunk, why };
-        let (method, length) = verify_and_read_header(stored).map_err(damaged)?;
-        let mut body = stored.slice(HEADER_BYTES..);
-
-        if method & ENCRYPTED_BIT != 0 {
-            let key = self.tenant_key(records, tenant)?.of_blob(id);
-            // The chunk's checksum is correct, so a failure to decrypt means that the encryption key is wrong, not that the chunk
-            // is damaged.
-            let plain = key.decrypt(&authenticated_data(stored, address), &body);
-            body = plain.ok_or(EncryptionError::NoTenantKey(tenant))?.into();
-        }
-
-        let raw = match method & !ENCRYPTED_BIT {
-            METHOD_STORED => Some(body),
-            METHOD_ZSTD => decompress(&body, length).map(Bytes::from),
-            METHOD_BASE64 => base64_runs::unpack(&body, length).map(Bytes::from),
-            _ => return Err(damaged("the method is unknown")),
-        };
-
-        let raw = raw.ok_or_else(|| damaged("cannot be decompressed"))?;
-        if raw.len() != length {
-            return Err(damaged("the length differs"));
-        }
-        Ok(raw)
-    }
-}
-
 /// Whether a stored chunk has the right checksum.
 #[must_use]
 pub fn has_checksum(stored: &[u8]) -> bool {
@@ -238,7 +205,8 @@ fn checksum(stored: &[u8]) -> u32 {
 mod tests {
     use proptest::prelude::*;
 
-    use super::{super::compression::MIN_COMPRESSED_BYTES, *};
+    use super::{compression::MIN_COMPRESSED_BYTES, *};
+    use crate::blob::{BlobError, Keyring};
 
     fn decode(stored: &Bytes) -> Result<Bytes, BlobError> {
         let address = (TenantId::new(1), BlobId::from_bytes([0; 16]), 0);

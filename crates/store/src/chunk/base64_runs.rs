@@ -216,7 +216,7 @@ fn seems_compressed(file: &[u8], level: i32) -> bool {
 }
 
 /// Restores a chunk of `length` bytes from its stored form; `None` if the parts do not add up to that length.
-pub(super) fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
+pub(crate) fn unpack(packed: &[u8], length: usize) -> Option<Vec<u8>> {
     let (layout, parts) = postcard::take_from_bytes::<PackedChunkLayout>(packed).ok()?;
     let (text, decoded) = parts.split_at_checked(layout.stored_text_bytes)?;
 

@@ -3,14 +3,27 @@
 
 use std::{fmt::Debug, sync::Arc};
 
+use bytes::Bytes;
 use message::id::{BlobId, TenantId};
 use serde::{Deserialize, Serialize};
 
-use super::SealedBlob;
+use crate::record::{blob::BlobRef, trail::Headline};
+
+/// A blob (the data of a message) whose writing is complete. The value goes into the command that stores the reference to the
+/// blob. "Sealed" here means complete, not encrypted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SealedBlob {
+    /// The reference to the blob that records will store.
+    pub blob: BlobRef,
+    /// The blob's last chunk in its stored form. It is written together with the command.
+    pub last_chunk: Bytes,
+    /// The message's Subject and Message-ID, taken from the first chunk, to be recorded in the message's delivery history.
+    pub headline: Headline,
+}
 
 /// Deletes the chunks of a blob (message data) that no command has stored a reference to. This is a trait to avoid an import
 /// cycle: commands own such blobs, and the queue that performs the deletion holds commands.
-pub(super) trait DiscardChunks: Debug + Send + Sync {
+pub(crate) trait DiscardChunks: Debug + Send + Sync {
     fn discard_chunks(&self, tenant: TenantId, id: BlobId, chunks: u32);
 }
 
@@ -21,7 +34,7 @@ pub struct PendingBlob {
     /// The complete blob, with its last chunk.
     pub sealed: SealedBlob,
     #[serde(skip)]
-    pub(super) store: Option<(Arc<dyn DiscardChunks>, TenantId)>,
+    pub(crate) store: Option<(Arc<dyn DiscardChunks>, TenantId)>,
 }
 
 impl From<SealedBlob> for PendingBlob {
