@@ -45,6 +45,7 @@ pub mod view;
 mod chunk;
 mod cipher;
 mod committer;
+mod encryption_pass;
 mod format;
 mod layout;
 mod literal;

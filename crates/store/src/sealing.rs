@@ -10,16 +10,13 @@
 //! absent.
 
 pub mod key_file;
-mod old_data;
 mod password;
 mod sealer;
 
 use bytes::Bytes;
 
-pub use self::{
-    old_data::{OldData, OldDataError},
-    sealer::Sealer,
-};
+pub use self::sealer::Sealer;
+pub use crate::encryption_pass::{OldData, OldDataError};
 use crate::{
     blob::{EncryptionError, Keyring, keyring::KeyRecords},
     chunk, disk,

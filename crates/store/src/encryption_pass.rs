@@ -6,7 +6,6 @@
 
 use message::id::{CommandId, Id};
 
-use super::needs_encryption;
 use crate::{
     blob::{
         BucketError, EncryptionError, LoadedObject, OBJECTS_AT_ONCE,
@@ -22,6 +21,7 @@ use crate::{
         self,
         bucket::{ObjectContent, ObjectName, StoredObject},
     },
+    sealing::needs_encryption,
     space::Space,
     store::Store,
 };
