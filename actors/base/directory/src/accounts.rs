@@ -1,11 +1,10 @@
 //! The operations on accounts, and the functions with which other crates create, find and delete accounts.
 //!
-//! This file has `account limit`, `account suspend` and `account resume`. The submodules add, delete, find and show accounts.
+//! This file has `account limit`, `account suspend` and `account resume`. The submodules add, delete and show accounts.
 
 mod creation;
 mod deletion;
 mod details;
-pub(crate) mod lookup;
 
 use config::ByteSize;
 use message::address::EmailAddress;
@@ -23,9 +22,9 @@ pub use self::{
     creation::{AccountAdd, add, add_with, add_with_domain, add_with_handover, check_new, new_account},
     deletion::{AccountDelete, delete, delete_with_aliases, prepare_deletion},
     details::{AccountDetails, AccountList, AccountRow, AccountShow, MailboxRow},
-    lookup::{FoundAccount, find, find_in},
 };
 pub use crate::{
+    account_lookup::{FoundAccount, find, find_in},
     addresses::{check_unused, domain_of_account},
     password_hashing::{ScramSupport, hash, hash_with},
 };

@@ -14,7 +14,7 @@ use store::{
 
 use crate::{
     DirectorySnapshot, access,
-    accounts::lookup::FoundAccount,
+    account_lookup::FoundAccount,
     addresses::{commit_new_address, domain_of_account, not_in_local_domain_error},
     argument, commit, lists,
     succession::{self, Handover},

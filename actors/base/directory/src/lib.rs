@@ -13,6 +13,7 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 pub mod access;
+mod account_lookup;
 pub mod accounts;
 mod addresses;
 pub mod aliases;

@@ -12,7 +12,7 @@ use store::{
 };
 
 use crate::{
-    accounts::lookup::{FoundAccount, find},
+    account_lookup::{FoundAccount, find},
     argument, commit, make, require_format_level,
 };
 

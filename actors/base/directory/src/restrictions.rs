@@ -18,7 +18,7 @@ use store::{
     view::View,
 };
 
-use crate::{accounts::lookup::find, argument, commit, require_level};
+use crate::{account_lookup::find, argument, commit, require_level};
 
 /// The reason that is given when mail is refused because its account is banned from sending.
 pub const SENDING_BANNED: &str = "an administrator has banned this account from sending";

@@ -13,9 +13,10 @@ use store::{
     read::{mailbox, people},
 };
 
-use super::lookup::{FoundAccount, find};
 use crate::{
-    addresses::domain_of_account, argument, commit, deleted, find_domain, has_format_level,
+    account_lookup::{FoundAccount, find},
+    addresses::domain_of_account,
+    argument, commit, deleted, find_domain, has_format_level,
     succession::Handover,
 };
 

@@ -22,9 +22,10 @@ use store::{
     view::View,
 };
 
-use super::lookup::{FoundAccount, find_in};
 use crate::{
-    DirectorySnapshot, current_snapshot,
+    DirectorySnapshot,
+    account_lookup::{FoundAccount, find_in},
+    current_snapshot,
     listing::{AddressSource, Listing},
     login_state::{LoginState, LoginStateViewer, is_shell_reader},
     restrictions::Sending,

@@ -22,7 +22,7 @@ use store::{
 };
 
 use super::{find, id, of_account, record_name, site_host};
-use crate::{accounts::FoundAccount, argument, current_snapshot};
+use crate::{account_lookup::FoundAccount, argument, current_snapshot};
 
 /// The most masked addresses that an account may have if its tier sets no limit.
 const DEFAULT_MAX_MASKS: u32 = 1000;

@@ -11,7 +11,7 @@ use super::{
     changes::{self, MaskPatch},
     find, id, is_sender_outside_site, of_account,
 };
-use crate::accounts;
+use crate::account_lookup;
 
 /// A masked address that was made.
 #[derive(Serialize, JsonSchema)]
@@ -41,7 +41,7 @@ impl Operation for MaskAdd {
     type Answer = Changed<AddedMask>;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
-        let account = accounts::find(context, &self.address).await?;
+        let account = account_lookup::find(context, &self.address).await?;
         let patch = MaskPatch {
             site: self.site,
             description: self.description,
@@ -114,7 +114,7 @@ impl Operation for MaskList {
     type Answer = Vec<MaskRow>;
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
-        let account = accounts::find(context, &self.address).await?;
+        let account = account_lookup::find(context, &self.address).await?;
         let masks = context.read(move |store| match self.mask {
             Some(mask) => Ok(Vec::from_iter(find(
                 &store.snapshot(),
@@ -143,7 +143,7 @@ impl Operation for MaskShow {
     type Answer = MaskRow;
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
-        let account = accounts::find(context, &self.address).await?;
+        let account = account_lookup::find(context, &self.address).await?;
         changes::require(context, &account, &id(&self.mask))
             .await
             .map(MaskRow::new)
@@ -175,7 +175,7 @@ impl Operation for MaskSenders {
     type Answer = Vec<MaskSenderRow>;
 
     async fn run(self, context: &AdminContext, _: &Call) -> Result<Self::Answer, Problem> {
-        let account = accounts::find(context, &self.address).await?;
+        let account = account_lookup::find(context, &self.address).await?;
         let mask = changes::require(context, &account, &id(&self.mask)).await?;
         let rows = mask.senders.iter().map(|sender| MaskSenderRow {
             sender: sender.address.to_string(),
@@ -207,7 +207,7 @@ impl Operation for MaskSet {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
-        let account = accounts::find(context, &self.address).await?;
+        let account = account_lookup::find(context, &self.address).await?;
         let patch = MaskPatch {
             site: self.site,
             description: self.description,
@@ -232,7 +232,7 @@ impl Operation for MaskBlock {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
-        let account = accounts::find(context, &self.address).await?;
+        let account = account_lookup::find(context, &self.address).await?;
         let patch = MaskPatch {
             state: Some(MaskState::Disabled),
             ..MaskPatch::default()
@@ -256,7 +256,7 @@ impl Operation for MaskUnblock {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
-        let account = accounts::find(context, &self.address).await?;
+        let account = account_lookup::find(context, &self.address).await?;
         let patch = MaskPatch {
             state: Some(MaskState::Enabled),
             ..MaskPatch::default()
@@ -280,7 +280,7 @@ impl Operation for MaskDelete {
     type Answer = Changed;
 
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
-        let account = accounts::find(context, &self.address).await?;
+        let account = account_lookup::find(context, &self.address).await?;
         changes::delete(context, call, &account, &id(&self.mask)).await
     }
 }
