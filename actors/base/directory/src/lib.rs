@@ -18,6 +18,7 @@ pub mod accounts;
 mod addresses;
 pub mod aliases;
 pub mod authenticator;
+mod credential_access;
 pub mod credentials;
 pub mod deleted;
 pub mod discovery;

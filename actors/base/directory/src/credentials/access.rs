@@ -3,15 +3,13 @@
 //! Every protocol gets an [`Access`] at login, and checks it in addition to the account's own rights. A restriction never changes,
 //! so the value stays correct as long as [the credential is valid](crate::DirectorySnapshot::check_credential).
 
-pub(crate) mod value;
-
 use operation_schema::Problem;
 use runtime::admin::{AdminContext, Caller};
 pub use store::record::restriction::{McpScope, Restriction};
 
-pub use self::value::Access;
-pub(crate) use self::value::{READ_RIGHTS, WRITE_RIGHTS};
 use crate::Directory;
+pub use crate::credential_access::Access;
+pub(crate) use crate::credential_access::{READ_RIGHTS, WRITE_RIGHTS};
 
 /// What the credential of an operation's caller may do within its account.
 ///

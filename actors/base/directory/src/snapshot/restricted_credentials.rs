@@ -16,7 +16,7 @@ use store::{
 };
 
 use super::{DirectorySnapshot, access_index::IndexedCredential, validity::read_or_strictest};
-use crate::credentials::access::value::Access;
+use crate::credential_access::Access;
 
 struct RestrictedEntry {
     source: CredentialSource,
