@@ -22,7 +22,7 @@ use tokio::sync::watch;
 
 use crate::{
     DirectorySnapshot, Resolution, Tenants,
-    credentials::registry::ConnectionCredentialRegistry,
+    connection_registry::ConnectionCredentialRegistry,
     loader::{Loader, LoadingBacklog},
     login_observer::ObserverSlot,
     publishing::{self, Msg, publish},

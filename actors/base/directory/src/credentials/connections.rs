@@ -21,13 +21,12 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-pub use super::registry::Holder;
-use super::{
-    CredentialRef, Ended,
-    access::Access,
-    registry::{ConnectionCredential, ConnectionCredentialRegistry},
+use super::{CredentialRef, Ended, Purpose, access::Access};
+pub use crate::connection_registry::Holder;
+use crate::{
+    Directory, DirectorySnapshot,
+    connection_registry::{ConnectionCredential, ConnectionCredentialRegistry},
 };
-use crate::Directory;
 
 /// How long a node that is cut off from its cluster or database keeps logged-in connections open.
 pub const CUT_OFF_LIMIT: Duration = Duration::from_secs(30);
@@ -38,6 +37,16 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// After all connections' credentials have been checked, the task pauses this many times as long as the checks took. That bounds their
 /// share of the CPU time.
 const PAUSE_TO_WORK_RATIO: u32 = 20;
+
+impl ConnectionCredential {
+    fn check(&self, snapshot: &DirectorySnapshot, now: Timestamp) -> Result<(), Ended> {
+        if let Some(ended) = self.ended.get() {
+            return Err(*ended);
+        }
+        let checked = snapshot.check_credential(&self.credential, Purpose::Live(self.protocol), now);
+        checked.map_err(|ended| *self.ended.get_or_init(|| ended))
+    }
+}
 const MAX_PAUSE_BETWEEN_CHECKS: Duration = Duration::from_secs(1);
 
 /// How many credentials are checked before the task yields to other tasks.

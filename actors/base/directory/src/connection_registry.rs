@@ -1,17 +1,17 @@
-//! The registry of the credentials with which open connections have logged in. [`connections`](super::connections) fills and checks it.
+//! The registry of the credentials with which open connections have logged in. The module
+//! [`connections`](crate::credentials::connections) fills and checks it.
 
 use std::{
     collections::HashMap,
     sync::{Arc, OnceLock, Weak, atomic::AtomicU64},
 };
 
-use message::{AccountId, Timestamp};
+use message::AccountId;
 use parking_lot::Mutex;
-use store::record::directory::Protocol;
+use store::record::{credential::CredentialRef, directory::Protocol};
 use tokio::sync::Notify;
 
-use super::{CredentialRef, Ended, Purpose};
-use crate::DirectorySnapshot;
+use crate::credential_end::Ended;
 
 /// A logged-in connection that can be told when its credential may no longer be used.
 pub trait Holder: Send + Sync {
@@ -27,8 +27,8 @@ pub trait Holder: Send + Sync {
 /// The registry of the credentials with which this process's open connections have logged in.
 #[derive(Default)]
 pub(crate) struct ConnectionCredentialRegistry {
-    pub(super) entries: Mutex<HashMap<u64, Arc<ConnectionCredential>>>,
-    pub(super) next_number: AtomicU64,
+    pub(crate) entries: Mutex<HashMap<u64, Arc<ConnectionCredential>>>,
+    pub(crate) next_number: AtomicU64,
     /// Notified whenever a new snapshot is published, so that all credentials are checked again.
     pub(crate) changed: Notify,
 }
@@ -45,20 +45,10 @@ impl ConnectionCredentialRegistry {
 }
 
 /// The credential of one open connection.
-pub(super) struct ConnectionCredential {
-    pub(super) credential: CredentialRef,
-    pub(super) protocol: Protocol,
-    pub(super) holder: Weak<dyn Holder>,
+pub(crate) struct ConnectionCredential {
+    pub(crate) credential: CredentialRef,
+    pub(crate) protocol: Protocol,
+    pub(crate) holder: Weak<dyn Holder>,
     /// Why the credential has ended. Once set, this is final, even if a suspension is lifted before the connection checks again.
-    pub(super) ended: OnceLock<Ended>,
-}
-
-impl ConnectionCredential {
-    pub(super) fn check(&self, snapshot: &DirectorySnapshot, now: Timestamp) -> Result<(), Ended> {
-        if let Some(ended) = self.ended.get() {
-            return Err(*ended);
-        }
-        let checked = snapshot.check_credential(&self.credential, Purpose::Live(self.protocol), now);
-        checked.map_err(|ended| *self.ended.get_or_init(|| ended))
-    }
+    pub(crate) ended: OnceLock<Ended>,
 }
