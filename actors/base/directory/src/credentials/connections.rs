@@ -37,16 +37,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// After all connections' credentials have been checked, the task pauses this many times as long as the checks took. That bounds their
 /// share of the CPU time.
 const PAUSE_TO_WORK_RATIO: u32 = 20;
-
-impl ConnectionCredential {
-    fn check(&self, snapshot: &DirectorySnapshot, now: Timestamp) -> Result<(), Ended> {
-        if let Some(ended) = self.ended.get() {
-            return Err(*ended);
-        }
-        let checked = snapshot.check_credential(&self.credential, Purpose::Live(self.protocol), now);
-        checked.map_err(|ended| *self.ended.get_or_init(|| ended))
-    }
-}
 const MAX_PAUSE_BETWEEN_CHECKS: Duration = Duration::from_secs(1);
 
 /// How many credentials are checked before the task yields to other tasks.
@@ -85,6 +75,16 @@ impl HeldCredential {
 impl Drop for HeldCredential {
     fn drop(&mut self) {
         self.all.entries.lock().remove(&self.number);
+    }
+}
+
+impl ConnectionCredential {
+    fn check(&self, snapshot: &DirectorySnapshot, now: Timestamp) -> Result<(), Ended> {
+        if let Some(ended) = self.ended.get() {
+            return Err(*ended);
+        }
+        let checked = snapshot.check_credential(&self.credential, Purpose::Live(self.protocol), now);
+        checked.map_err(|ended| *self.ended.get_or_init(|| ended))
     }
 }
 
