@@ -17,6 +17,7 @@ mod account_lookup;
 pub mod accounts;
 mod addresses;
 pub mod aliases;
+mod answers;
 pub mod authenticator;
 mod connection_registry;
 mod credential_access;

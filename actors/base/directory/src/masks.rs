@@ -9,6 +9,7 @@
 pub mod arrivals;
 pub mod changes;
 pub mod conversations;
+mod hiding;
 mod ids;
 pub mod operations;
 mod parts;

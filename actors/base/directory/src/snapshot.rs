@@ -2,7 +2,6 @@
 
 pub(crate) mod access_index;
 mod account_reader;
-mod answers;
 mod groups;
 pub(crate) mod incomplete;
 pub(crate) mod index;

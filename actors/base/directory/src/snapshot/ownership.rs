@@ -1,8 +1,9 @@
-//! Decides whether an address belongs to a person, by resolving the address as delivery would.
+//! Decides whether an address belongs to a person, by resolving the address as delivery would, and whether the person
+//! replies from that address.
 
 use message::{AccountId, EmailAddress};
 use search::masking::Ownership;
-use store::record::spool::Route;
+use store::record::{directory::AddressOwner, spool::Route};
 
 use super::{DirectorySnapshot, Resolution};
 
@@ -29,6 +30,28 @@ impl DirectorySnapshot {
             Ownership::Named
         } else {
             Ownership::CatchAll
+        }
+    }
+
+    /// Whether a user's reply should be sent from `address`, to which the original was delivered. The right to send as any address of a
+    /// domain is not always enough. That right is meant for answering catch-all mail, and must not make a reply come from a mailing
+    /// list or from an alias for all staff.
+    pub(crate) fn should_reply_from(&self, user: AccountId, address: &EmailAddress) -> bool {
+        let Some(account) = self
+            .accounts
+            .get(&user)
+            .filter(|_| self.may_send_as(user, address))
+        else {
+            return false;
+        };
+        if account.domains.is_empty() || self.ownership(user, address) != Ownership::Foreign {
+            return true;
+        }
+
+        match self.owner(address) {
+            Some((owned, _)) if account.addresses.contains(&owned.lookup_key()) => true,
+            Some((_, AddressOwner::Account(group))) => self.may_send_as_group(user, *group),
+            _ => false,
         }
     }
 

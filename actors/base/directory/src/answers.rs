@@ -10,14 +10,12 @@ use message::{
     structure::{ImapAddress, field_addresses},
 };
 use operation_schema::Problem;
-use search::masking::Ownership;
-use store::{
-    record::{directory::AddressOwner, spool::SpoolRecipient},
-    view::View,
-};
+use store::{record::spool::SpoolRecipient, view::View};
 
-use super::DirectorySnapshot;
-use crate::masks::{self, conversations::Conversation};
+use crate::{
+    DirectorySnapshot,
+    masks::{self, conversations::Conversation},
+};
 
 /// How many addresses are tried from the header of a message that has no recorded recipient.
 const MAX_HEADER_ADDRESSES: usize = 200;
@@ -118,28 +116,6 @@ impl DirectorySnapshot {
             .filter(|address| self.may_send_as(user, address));
         let sender = of_mailbox.or_else(|| self.address(user)).cloned();
         sender.ok_or_else(|| Problem::not_found("the account was deleted"))
-    }
-
-    /// Whether a user's reply should be sent from `address`, to which the original was delivered. The right to send as any address of a
-    /// domain is not always enough. That right is meant for answering catch-all mail, and must not make a reply come from a mailing
-    /// list or from an alias for all staff.
-    fn should_reply_from(&self, user: AccountId, address: &EmailAddress) -> bool {
-        let Some(account) = self
-            .accounts
-            .get(&user)
-            .filter(|_| self.may_send_as(user, address))
-        else {
-            return false;
-        };
-        if account.domains.is_empty() || self.ownership(user, address) != Ownership::Foreign {
-            return true;
-        }
-
-        match self.owner(address) {
-            Some((owned, _)) if account.addresses.contains(&owned.lookup_key()) => true,
-            Some((_, AddressOwner::Account(group))) => self.may_send_as_group(user, *group),
-            _ => false,
-        }
     }
 }
 
