@@ -14,7 +14,6 @@ import os
 import pathlib
 import poplib
 import smtplib
-import socket
 import subprocess
 import sys
 import tempfile
@@ -162,11 +161,11 @@ def a_login_name_works_in_every_protocol_and_gets_no_mail(program):
         with contextlib.closing(poplib.POP3("127.0.0.1", site.ports["pop3"])) as pop3:
             pop3.user("web7_carol")
             pop3.pass_(PASSWORD)
-        with socket.create_connection(("127.0.0.1", site.ports["sieve"]), 60) as sieve:
-            answers = (line for line in sieve.makefile("rb") if line.startswith((b"OK", b"NO")))
-            next(answers)
-            sieve.sendall(f'AUTHENTICATE "PLAIN" "{encode(chr(0).join(["", "web7_carol", PASSWORD]))}"\r\n'.encode())
-            assert next(answers).startswith(b"OK")
+        sieve = Wire(("127.0.0.1", site.ports["sieve"]))
+        with sieve.socket:
+            sieve.ask(None, "OK|NO")
+            login = encode(f"\0web7_carol\0{PASSWORD}")
+            assert sieve.ask(f'AUTHENTICATE "PLAIN" "{login}"', "OK|NO").startswith("OK")
         Dav(site, "web7_carol").find(f"/dav/calendars/{CAROL}/", "d:displayname")
         assert site.logs_in("web7_carol", site.run(f"account app-password add {CAROL} phone")["app_password"])
 

@@ -4,22 +4,21 @@
 Usage, as root: adoption_remote.py PROGRAM
 """
 
-import base64
 import pathlib
 import subprocess
 import sys
 import tempfile
-import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 from lib import ldap_servers, old_site
 from lib.ldap_servers import is_open
 from lib.old_site import PEOPLE, NewServer, OldSite, deliver, imap, letter, password_of
+from lib.web_client import basic, send_request
 from server import run_checks, until
 
 ALICE, BOB, *_ = PEOPLE
-RADICALE = "http://127.0.0.1:5232"
+RADICALE_PORT = 5232
 SETTINGS = """hostname = "new.example.org"
 [listeners.own]
 protocol = "imap"
@@ -94,16 +93,17 @@ def a_wrong_password_costs_only_its_account(story):
 
 
 def dav(method, path, body=""):
-    login = base64.b64encode(f"{ALICE}:{password_of(ALICE)}".encode()).decode()
-    request = urllib.request.Request(f"{RADICALE}/{ALICE}/{path}", body.encode(), {"authorization": f"Basic {login}"}, method=method)
-    urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=60).close()
+    """Sends a request to Radicale as Alice. The request must succeed."""
+    login = basic(ALICE, password_of(ALICE))
+    answer = send_request(("127.0.0.1", RADICALE_PORT), method, f"/{ALICE}/{path}", body.encode(), login, timeout=60)
+    assert answer.status < 300, (method, path, answer.status, answer.body)
 
 
 def calendars_and_contacts_are_mirrored(story):
     story.logins.write_text(f"address,password\n{ALICE},{password_of(ALICE)}\n{BOB},{password_of(BOB)}\n")
     options = ["--config=", "--auth-type=none", "--rights-type=owner_only", f"--storage-filesystem-folder={story.directory}/radicale"]
-    subprocess.Popen(["/usr/bin/radicale", *options, "--server-hosts=127.0.0.1:5232"], stderr=subprocess.DEVNULL, env={})
-    until("Radicale", lambda: is_open(5232))
+    subprocess.Popen(["/usr/bin/radicale", *options, f"--server-hosts=127.0.0.1:{RADICALE_PORT}"], stderr=subprocess.DEVNULL, env={})
+    until("Radicale", lambda: is_open(RADICALE_PORT))
     dav("MKCALENDAR", "work/", CALENDAR)
     dav("MKCOL", "friends/", ADDRESS_BOOK)
     for uid in ("one", "two"):
@@ -111,7 +111,7 @@ def calendars_and_contacts_are_mirrored(story):
         dav("PUT", f"friends/{uid}.vcf", CARD.format(uid=uid, text=f"Friend {uid}"))
 
     def items():
-        story.adopt("--copy", f"--dav={RADICALE}")
+        story.adopt("--copy", f"--dav=http://127.0.0.1:{RADICALE_PORT}")
         exported = pathlib.Path(tempfile.mkdtemp(dir=story.directory))
         for name in ("Work", "Friends"):
             story.new.run(f"collection export {ALICE} {name} {exported / name}")

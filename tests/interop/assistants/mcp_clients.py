@@ -97,7 +97,10 @@ def the_client_from_pypi_calls_every_tool(server):
 
 @contextlib.contextmanager
 def proxy_with_token(port, token):
-    """The suite cannot send a token. This proxy adds one, changes nothing else, and yields its URL."""
+    """The suite cannot send a token. This proxy adds one, changes nothing else, and yields its URL.
+
+    The proxy does not use `lib/web_client.py`, which would add header fields and could not repeat one.
+    """
 
     class Forwarder(http.server.BaseHTTPRequestHandler):
         def forward(self):

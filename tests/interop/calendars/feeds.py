@@ -13,10 +13,10 @@ import threading
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 import caldav
-import requests
 from eas import Phone
 from lib.calendar_site import ALICE, BOB, run_each_on_a_new_site
 from lib.ldap_servers import is_open
+from lib.web_client import send_request
 from scheduling import FAY, event
 from server import PASSWORD, free_port, own_loopback, until
 
@@ -53,6 +53,11 @@ def over_caldav(site):
     return client.principal().calendar(name="Club")
 
 
+def change_in_radicale(port, method, path, body=""):
+    answer = send_request(("127.0.0.1", port), method, path, body.encode(), {})
+    assert answer.status < 300, (method, path, answer.status, answer.body)
+
+
 def a_feed_of_radicale_stays_fresh_for_all_clients(site):
     port = free_port()
     (site.directory / "rights").write_text("[all]\nuser: .*\ncollection: .*\npermissions: RrWw\n")
@@ -61,9 +66,9 @@ def a_feed_of_radicale_stays_fresh_for_all_clients(site):
     site.stack.callback(subprocess.Popen(command, cwd=site.directory, env={**os.environ, "PYTHONPATH": ""}).kill)
     until("Radicale", lambda: is_open(port))
     url = f"http://127.0.0.1:{port}/Club/"
-    requests.request("MKCALENDAR", url).raise_for_status()
+    change_in_radicale(port, "MKCALENDAR", "/Club/")
     for uid in "one", "two":
-        requests.put(f"{url}{uid}.ics", event(uid, ALICE, FAY).encode()).raise_for_status()
+        change_in_radicale(port, "PUT", f"/Club/{uid}.ics", event(uid, ALICE, FAY))
 
     assert site.run(f"collection subscribe {ALICE} {url} --private --name Club")["events"] == 2
     assert "subscribed calendar" in str(site.run(f"account exposure {ALICE}"))
@@ -74,8 +79,8 @@ def a_feed_of_radicale_stays_fresh_for_all_clients(site):
     phone.provision()
     assert len(phone.sync(phone.folders()["Club"]).findall("Commands/Add")) == 2
 
-    requests.delete(f"{url}one.ics")
-    requests.put(f"{url}two.ics", event("two", ALICE, FAY).replace("Café", "Tea").encode())
+    change_in_radicale(port, "DELETE", "/Club/one.ics")
+    change_in_radicale(port, "PUT", "/Club/two.ics", event("two", ALICE, FAY).replace("Café", "Tea"))
     site.restart("+2h")
     until("the new events", lambda: titles(site) == ["Tea two"])
     assert site.left() == []

@@ -8,13 +8,12 @@ import hashlib
 import itertools
 import json
 import time
-import urllib.error
-import urllib.request
 
 import boto3
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
+from lib.web_client import send_request
 
 ZONE = "example.org"
 TOKEN = "test-token"
@@ -364,13 +363,16 @@ class Route53(Api):
 
     kind, host = "route53", "route53.amazonaws.com"
     secret = "test-key test-secret"
-    moto = ""
+    # The host and the port of moto. hosted_dns.py sets them when moto has started.
+    moto = ("", 0)
 
     def __init__(self, *records):
         super().__init__(*records)
         keys = {"aws_access_key_id": "test-key", "aws_secret_access_key": "test-secret"}
-        self.client = boto3.client("route53", endpoint_url=self.moto, region_name="us-east-1", **keys)
-        urllib.request.urlopen(f"{self.moto}/moto-api/reset", b"").close()
+        host, port = self.moto
+        self.client = boto3.client("route53", endpoint_url=f"http://{host}:{port}", region_name="us-east-1", **keys)
+        reset = send_request(self.moto, "POST", "/moto-api/reset", None, {})
+        assert reset.status == 200, reset.body
 
         private = {"HostedZoneConfig": {"PrivateZone": True}, "VPC": {"VPCRegion": "us-east-1", "VPCId": "vpc-1"}}
         self.private = self.client.create_hosted_zone(Name=ZONE, CallerReference="private", **private)["HostedZone"]["Id"]
@@ -399,13 +401,10 @@ class Route53(Api):
         return request.headers["Authorization"].endswith(f"Signature={signature}")
 
     def answer(self, request):
-        url = request.url.replace(f"https://{self.host}", self.moto)
+        path = request.url.removeprefix(f"https://{self.host}")
         headers = {name: value for name, value in request.headers.items() if name.lower() != "host"}
-        try:
-            with urllib.request.urlopen(urllib.request.Request(url, request.body or None, headers)) as response:
-                return response.status, response.read()
-        except urllib.error.HTTPError as error:
-            return error.code, error.read()
+        answer = send_request(self.moto, request.method, path, request.body or None, headers)
+        return answer.status, answer.body
 
     def served(self):
         served = []

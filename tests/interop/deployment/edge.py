@@ -41,6 +41,7 @@ def trusted() -> ssl.SSLContext:
 
 
 def greeting(address: str, port: int = 25) -> str:
+    """The first line that the server sends, unparsed, or "refused". `smtplib` would raise an error unless the code is 220."""
     try:
         with socket.create_connection((address, port), 30) as stream:
             return stream.makefile().readline()
@@ -215,6 +216,7 @@ def may_name_clients(address: str) -> bool:
 
 
 def may_open_the_console(address: str, **fields: str) -> bool:
+    """Has its own connection, because `lib/web_client.py` has no TLS."""
     browser = http.client.HTTPSConnection(address, context=UNVERIFIED)
     browser.request("GET", "/console", headers={"Host": HOST, **fields})
     return browser.getresponse().status == 200

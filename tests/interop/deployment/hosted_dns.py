@@ -550,7 +550,7 @@ def start_apis(hosting: Hosting) -> None:
     logging.getLogger("werkzeug").setLevel(logging.ERROR)
     moto = ThreadedMotoServer(ADDRESS, 0, verbose=False)
     moto.start()
-    Route53.moto = f"http://{ADDRESS}:{moto.get_host_and_port()[1]}"
+    Route53.moto = (ADDRESS, moto.get_host_and_port()[1])
 
 
 def main() -> int:

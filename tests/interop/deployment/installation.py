@@ -286,6 +286,7 @@ def use_the_web(internet: Internet) -> None:
 
 
 def await_line(url: str, fields: str, beginning: bytes) -> None:
+    """Reads a WebSocket or an event stream up to a line. `lib/web_client.py` has no TLS, and would wait for the end of the answer."""
     login = base64.b64encode(f"{ALICE}:{PASSWORD}".encode()).decode()
     tls = ssl.create_default_context(cafile="roots.pem")
     with tls.wrap_socket(socket.create_connection((HOST, 443), timeout=60), server_hostname=HOST) as stream:

@@ -196,7 +196,10 @@ class Replay:
         return f"{path}?" + base64.b64encode(packed[:4] + bytes([len(device)]) + device + b"\4" + key + rest).decode()
 
     def play(self, request):
-        """One of the known results, or what is wrong."""
+        """Sends a recorded request, and returns one of the known results, or what is wrong.
+
+        `lib/web_client.py` cannot send the request: a Ping needs a change in its folder between the request and the answer.
+        """
         is_wbxml = request.body.startswith(b"\x03\x01j")
         is_old = request.headers.get("MS-ASPROTOCOLVERSION") == "12.0"
         body = self.translate(request.body) if is_wbxml else self.with_own_address(request.body)

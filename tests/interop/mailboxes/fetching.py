@@ -522,6 +522,7 @@ def serve(talk: Callable[[socket.socket], None]) -> int:
 
 
 def broken_messages_do_not_keep_the_others_out(site: Site) -> None:
+    """Has its own POP3 server, because Dovecot neither sends an endless message nor hangs up in the middle of one."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(site.provider.directory / "certificate.pem", site.provider.directory / "key.pem")
     answers = {

@@ -35,7 +35,10 @@ def text_of(subject):
 
 
 class Gmail(socketserver.StreamRequestHandler):
-    """Each label is a folder. As at Gmail, X-GM-LABELS leaves out the label of the open folder."""
+    """Each label is a folder. As at Gmail, X-GM-LABELS leaves out the label of the open folder.
+
+    Dovecot has no X-GM-EXT-1, and `LimitedProvider` imitates Yahoo with one folder, so neither can stand in for Gmail.
+    """
 
     def handle(self):
         self.wfile.write(b"* OK ready\r\n")

@@ -2,6 +2,8 @@
 
 One command handles only the newest LIMIT of its messages (RFC 9738). Until a client enables UIDONLY (RFC 9586), it sees only the
 newest LIMIT messages of the inbox, and cannot tell that there are more.
+
+The Dovecot of `lib/providers.py` cannot stand in: the checks need Yahoo's limits, and choose how the server reports a cut answer.
 """
 
 import contextlib

@@ -19,7 +19,10 @@ from server import run_checks
 
 
 def log_in(site, name, page="mail"):
-    """Goes through the forms of the provider. Returns where the browser ends, and its session."""
+    """Goes through the forms of the provider. Returns where the browser ends, and its session.
+
+    A browser needs TLS, cookies and redirects, which `urllib` has and `lib/web_client.py` lacks.
+    """
     browser = urllib.request.build_opener(
         urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor(), urllib.request.HTTPSHandler(context=site.trust)
     )

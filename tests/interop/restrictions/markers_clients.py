@@ -1,4 +1,8 @@
-"""Clients for markers.py, which send what they are given and note every byte."""
+"""Clients for markers.py, which send what they are given and note every byte.
+
+The shared clients cannot do this job. A marker may leak anywhere in an answer, so these clients keep the raw bytes, also the lines that
+`imaplib`, `poplib` and `smtplib` parse or drop. `Web` also reads event streams, for whose end `lib/web_client.py` would wait.
+"""
 
 import json
 import re

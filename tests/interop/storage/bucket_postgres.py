@@ -17,7 +17,6 @@ import socketserver
 import sys
 import tempfile
 import threading
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
@@ -28,6 +27,7 @@ from jmap import Jmap
 from lib.database import Postgres
 from lib.database_node import ALICE, Node
 from lib.scripted_server import ScriptedServer
+from lib.web_client import send_request
 from server import run_checks, until
 from shards import BOB, PROGRAM, PURGED, Site, is_sound, owned_by, wait_until_healthy
 
@@ -61,8 +61,10 @@ class Clamd(socketserver.StreamRequestHandler):
 
 
 def counter(node, name):
-    with urllib.request.urlopen(f"http://127.0.0.1:{node.addresses['http'][1]}/metrics", timeout=180) as answer:
-        found = re.search(rf"^angarium_bucket_{name}_total\S* (\d+)", answer.read().decode(), re.MULTILINE)
+    answer = send_request(("127.0.0.1", node.addresses["http"][1]), "GET", "/metrics", None, {})
+    assert answer.status == 200, (answer.status, answer.body)
+
+    found = re.search(rf"^angarium_bucket_{name}_total\S* (\d+)", answer.body.decode(), re.MULTILINE)
     return int(found[1])
 
 

@@ -6,7 +6,6 @@ A check that something is not done early also has a thing that is really due. Wh
 import base64
 import datetime
 import hmac
-import http.client
 import http.server
 import pathlib
 import re
