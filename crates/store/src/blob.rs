@@ -3,6 +3,9 @@
 //! Full chunks are written as they arrive, without a sync. The last chunk, which for most messages is the only chunk, is part
 //! of the command that refers to the blob, and the sync of that command covers all chunks. Chunks that no command refers to are
 //! deleted.
+//!
+//! This module forms an import cycle with `store`, `view` and the modules that they use, because the released method
+//! `Bucket::upload_directly` takes a `Store`, while a `Store` and a `View` hold the `Bucket`.
 
 mod bucket;
 mod decoding;

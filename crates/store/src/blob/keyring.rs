@@ -3,6 +3,9 @@
 //! Each tenant has a key, which is stored wrapped (encrypted) by the root key. The root key is stored wrapped twice: by the
 //! master key, and by the recovery key. So either of those two is replaced by writing one record. Only the root key stays
 //! unwrapped in memory, so no node goes on using the key of an erased tenant.
+//!
+//! This module and `sealing` import each other, because the keyring falls back on the released `sealing::key_file`, whose
+//! functions unwrap keys with the code here.
 
 use std::{
     collections::BTreeMap,

@@ -6,6 +6,7 @@
 use message::id::{AccountId, TenantId};
 
 use super::Spooled;
+// Re-exported only to keep the released path. Commands do not depend on `read`.
 pub use crate::read::correspondents::has_written_to;
 use crate::{
     apply::{Rejected, Transaction},

@@ -8,6 +8,7 @@ use message::id::TenantId;
 use tokio::sync::{broadcast, watch};
 
 use super::{Engine, StoreError};
+// Re-exported only to keep the released path. Engines do not depend on the reads whose errors this function inspects.
 pub use crate::outage::is_outage;
 use crate::{
     feed::Committed,

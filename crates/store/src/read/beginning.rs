@@ -1,5 +1,7 @@
 //! Looks up the first data chunks of many messages together, which takes only two round trips if the store is in a remote
 //! database.
+//!
+//! This module makes `read` and `blob` import each other, because the released type `Beginning` contains a `LocatedChunk`.
 
 use bytes::Bytes;
 use message::id::BlobId;
