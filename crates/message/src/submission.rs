@@ -79,8 +79,8 @@ impl SubmissionCompleter {
         }
     }
 
-    /// Takes the next octets and appends the completed ones to `out`. Returns the claims when the header ends. After an
-    /// error the completion must not be used any more.
+    /// Reads the next chunk of a submitted message, and appends the message with its completed header to `out`. Returns the
+    /// addresses in From and Sender when the header ends. After an error, this completer must not be used any more.
     pub fn feed(&mut self, chunk: &[u8], out: &mut Vec<u8>) -> Result<Option<Claims>, SubmissionFault> {
         let Some(header) = &mut self.header else {
             out.extend_from_slice(chunk);

@@ -29,7 +29,8 @@ impl MissingBackup {
         Self::find_at(dir, newest, END_OF_TIME)
     }
 
-    /// Looks for traces like [`Self::find`], but orders the backups as [`list_at`](super::list_at) does at the time `now`.
+    /// Looks in `dir` for traces of a later backup than `newest` whose manifest is missing or damaged. The backups are ordered as
+    /// [`list_at`](super::list_at) orders them at the time `now`.
     ///
     /// # Errors
     /// Fails if a folder of the backups cannot be read.

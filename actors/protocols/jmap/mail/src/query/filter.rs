@@ -210,7 +210,7 @@ pub(crate) struct SearchLimit {
 }
 
 impl SearchLimit {
-    /// Returns a guard for the caller, and the limit. Dropping the guard cancels the work.
+    /// Starts the time limit of a search. The caller keeps the returned guard while it waits: dropping the guard cancels the search.
     pub(crate) fn begin() -> (Arc<()>, Self) {
         let waiting = Arc::new(());
         let (call, end) = (Arc::downgrade(&waiting), Instant::now() + MAX_TIME);
