@@ -3,7 +3,12 @@
 use std::ffi::OsString;
 
 use clap::{Arg, ArgAction, ArgMatches, Args as _, Command};
-use operation_schema::{Effect, Server, command::FILE, grammar, protocol::Request};
+use operation_schema::{
+    Effect, Server,
+    command::{FILE, TEXT},
+    grammar,
+    protocol::Request,
+};
 use serde_json::Value;
 use shell::table::OPERATIONS;
 
@@ -42,6 +47,20 @@ impl Invocation {
             ..
         } = &self.request;
         self.operation.line(request, reason.as_deref(), *dry_run)
+    }
+
+    /// Whether the request has a value that the audit log leaves out, such as a password hash, a token or the text of a message.
+    pub(super) fn has_private_value(&self) -> bool {
+        let is_given = |name: &str| {
+            self.request
+                .request
+                .get(name)
+                .is_some_and(|value| !value.is_null())
+        };
+        let fields = self.operation.fields();
+        fields
+            .iter()
+            .any(|field| field.has_format(TEXT) && is_given(&field.name))
     }
 
     /// Whether the command changes anything: it is neither read-only nor a dry run.
@@ -172,8 +191,6 @@ fn fill(command: Command, operation: operation_schema::CommandSchema) -> Command
     let command = command
         .about(operation.summary())
         .hide(spec.is_hidden)
-        // `delete` works wherever a command says `remove`. The module `habits` handles the opposite direction.
-        .aliases(spec.name.ends_with(" remove").then_some("delete"))
         .subcommand_required(false)
         .arg_required_else_help(false)
         .args_conflicts_with_subcommands(true)

@@ -1,10 +1,12 @@
 //! Understands the words that administrators know from other mail servers, such as `user add`, `alias remove` or `postqueue -f`.
 //!
-//! A command line gets here only after clap has refused it for an unknown command, so no valid line or abbreviation changes its
+//! A command line is rewritten only after clap has refused it for an unknown command, so no valid line or abbreviation changes its
 //! meaning. The unknown word is then replaced by our name for the same thing, or the error gets a tip that names the right command.
 //!
-//! A guess must never destroy anything. So a command that cannot be undone is named in a tip, and is not run. The only exception is
-//! `remove` for `delete`, which is no guess: our own commands use both verbs. The opposite direction is an alias in `arguments`.
+//! A guess must never destroy anything. So a command that deletes or cannot be undone is named in a tip, and is not run. Swapping
+//! `remove` and `delete` is no guess, because our own commands use both verbs.
+
+mod words;
 
 use std::ffi::OsString;
 
@@ -14,196 +16,14 @@ use clap::{
 };
 use operation_schema::Effect;
 
+use self::words::{FOREIGN_PROGRAMS, SYNONYMS, TIPS, VERBS};
 use super::arguments;
 
-/// Verbs that stand for one of our verbs in every command. They are not clap aliases, because clap would also accept their
-/// abbreviations: `token r` would delete a token, and `fetch re` would no longer mean `fetch resume`.
-const VERBS: [(&str, &str); 7] = [
-    ("remove", "delete"),
-    ("rm", "delete"),
-    ("create", "add"),
-    ("ls", "list"),
-    ("get", "show"),
-    ("info", "show"),
-    ("passwd", "password"),
-];
+/// The two verbs with which our own commands delete something.
+const DELETING_VERBS: [&str; 2] = ["delete", "remove"];
 
-/// Programs of other mail servers. The words after such a name can only produce a tip; they are never run.
-const FOREIGN_PROGRAMS: [&str; 3] = ["doveadm", "mox", "stalwart-cli"];
-
-/// First words of a command line, separated by `|`, and our words that replace them.
-const SYNONYMS: &[(&str, &str)] = &[
-    ("user|users|accounts|config account", "account"),
-    ("domains|config domain", "domain"),
-    ("aliases|config alias", "alias"),
-    ("groups", "group"),
-    ("dkim", "domain key"),
-    ("dns|dns records|dnsrecords|config dnsrecords", "domain dns"),
-    ("dns check|dnscheck|config dnscheck", "domain check"),
-    ("spam|junk", "filter"),
-    ("config|settings", "setting"),
-    ("cert|certs|certificates", "certificate"),
-    ("mailq", "queue list"),
-    ("loglevels", "log list"),
-];
-
-/// First words of a command line, separated by `|`, and the tip that answers them. Backticks enclose our commands and nothing else:
-/// a test checks that these commands exist.
-const TIPS: &[(&str, &str)] = &[
-    // The queue. Some people say "flush" for sending all mail and others for deleting it, so `queue flush` runs neither.
-    (
-        "queue flush|queue run|queue kick|queue schedule|flush|postfix flush|postqueue -f|postqueue -i|postqueue -s",
-        "`queue retry --older-than 0s` tries to deliver all waiting mail now; `queue retry` also takes ids and other filters",
-    ),
-    (
-        "postqueue|qshape|showq|queue status",
-        "`queue list` shows the queue, `queue why` explains why mail waits, and `queue retry` tries to deliver it now",
-    ),
-    (
-        "postsuper|queue drop|queue cancel|queue purge|queue clear|queue fail|queue unhold",
-        "`queue delete` deletes waiting mail, `queue bounce` returns it to its senders, `queue hold` holds it, \
-         and `queue release` ends the hold",
-    ),
-    ("postcat|queue dump", "`queue show` shows a message in the queue"),
-    // Configuration and the service.
-    (
-        "postconf|doveconf|setting show|setting get|setting dump|config describe-static|server list-config",
-        "`check config --explain` lists all settings, and `setting set` changes one",
-    ),
-    (
-        "setting test|setting check|configtest|postfix check",
-        "`check config` checks the configuration",
-    ),
-    (
-        "setting reload|postfix reload|doveadm reload|server reload-config",
-        "`reload` applies the changed configuration",
-    ),
-    (
-        "start|stop|restart|postfix|dovecot",
-        "systemd starts and stops the server (systemctl restart angarium); `serve` runs it in the foreground, \
-         and `status` shows whether it runs",
-    ),
-    ("quickstart|init|install", "`setup` sets up a new server"),
-    (
-        "logs|maillog|log show|log tail|log find|log errors",
-        "the log is in the journal (journalctl -u angarium); `find` searches for a message, `trail` shows what happened to it, \
-         and `log level` changes how much is logged",
-    ),
-    (
-        "stats|metrics",
-        "`status` shows the state of the server, and `top` its load",
-    ),
-    // Accounts and addresses.
-    (
-        "quota|account quota",
-        "`account show` shows the quota of an account, and `account limit --size` changes it",
-    ),
-    (
-        "passwd|password|pw|setaccountpassword",
-        "`account password` sets the password of an account",
-    ),
-    ("adduser|useradd", "`account add` adds an account"),
-    ("deluser|userdel", "`account delete` deletes an account"),
-    (
-        "account disable|account enable|account lock|account unlock",
-        "`account suspend` disables an account, and `account resume` enables it again",
-    ),
-    (
-        "doveadm user|auth",
-        "`account show` shows an account, and `account list` lists all accounts",
-    ),
-    (
-        "address|config address|postalias|postmap|newaliases|virtual",
-        "`alias add` adds an address and `alias list` lists the aliases; there are no lookup tables to rebuild",
-    ),
-    (
-        "catchall|catch-all",
-        "`domain catch-all` sets the catch-all account of a domain",
-    ),
-    (
-        "forward|forwarding delete|forwarding remove",
-        "`forwarding set` forwards the mail of an account, and `forwarding off` ends the forwarding",
-    ),
-    (
-        "autoreply|out-of-office|vacation delete|vacation remove",
-        "`vacation set` turns on an out-of-office reply, and `vacation off` turns it off",
-    ),
-    (
-        "session delete|session remove",
-        "`session end` ends a session of a web browser",
-    ),
-    ("hold delete|hold remove", "`hold release` ends a legal hold"),
-    (
-        "role delete|role remove",
-        "`role set` changes the role of an account",
-    ),
-    (
-        "setting delete|setting remove|setting unset",
-        "`setting reset` removes a value that `setting set` has set",
-    ),
-    // DNS and certificates.
-    (
-        "spf|mx|ptr|rdns|mta-sts|mtasts|dane|dns publish",
-        "`domain dns` shows the DNS records of a domain, `domain check` tests them, and `domain publish` writes them \
-         to your DNS provider",
-    ),
-    (
-        "domain key delete|domain key remove|domain key gen|domain key generate|domain key rotate|domain key show|domain key txt",
-        "`domain key add` makes DKIM keys, `domain dns` shows their DNS records, and `domain key retire` deletes keys",
-    ),
-    (
-        "ssl|acme|certbot|letsencrypt",
-        "`certificate list` shows the TLS certificates, and `certificate renew` renews one",
-    ),
-    // Spam and abuse.
-    (
-        "sa-learn|rspamc|rspamadm|filter list|filter status",
-        "`filter learn` trains the spam filter, `filter explain` explains a verdict, and `quarantine list` shows the held mail",
-    ),
-    (
-        "whitelist|allowlist|blacklist|blocklist|denylist",
-        "`sender allow` and `sender deny` apply to senders, and `ban add` blocks an IP address",
-    ),
-    (
-        "unban|fail2ban|penalty",
-        "`ban list` shows the banned IP addresses, and `ban remove` lifts a ban",
-    ),
-    // Mailboxes.
-    ("doveadm who", "`who` lists the open sessions"),
-    ("doveadm kick", "`kick` ends sessions"),
-    (
-        "search|doveadm fetch",
-        "`mail search` searches the mail of an account, `mail show` shows a message, and `find` searches the delivery history",
-    ),
-    (
-        "expunge|doveadm purge",
-        "`mail delete` deletes a message, and `retention set` limits how long mail stays in a folder",
-    ),
-    (
-        "force-resync|index|reindex|fts",
-        "`mailbox check` checks the mailboxes of an account, and `mailbox reindex` rebuilds their search index",
-    ),
-    (
-        "acl|folder|doveadm mailbox|mailbox status",
-        "`mailbox list` lists the folders of an account, `mailbox rights` shows who may use them, and `mailbox share` shares them",
-    ),
-    (
-        "doveadm sieve",
-        "`sieve list` lists the Sieve scripts of an account, and `sieve put` uploads one",
-    ),
-    (
-        "sync|dsync|imapsync|doveadm import",
-        "`mailbox import imap` copies mail from another server, and `import` copies it from files",
-    ),
-    (
-        "export|doveadm backup|mox backup",
-        "`mailbox export` exports the mail of an account, and `backup` backs up the whole server",
-    ),
-    (
-        "doveadm|mox|stalwart-cli",
-        "`account`, `domain`, `mailbox` and `queue` have the usual tasks, and `help` lists all commands",
-    ),
-];
+/// The most typing errors by which a command may differ from the unknown word, and still be suggested in its place.
+const MAX_TYPING_ERRORS: usize = 2;
 
 /// How a command from another mail server is handled: its first words are replaced by our command, or the user gets a tip.
 enum Habit {
@@ -222,50 +42,49 @@ pub(super) fn parse(
     start: usize,
     mut parser: impl FnMut(&[OsString]) -> Result<ArgMatches, Error>,
 ) -> Result<ArgMatches, Error> {
-    let mut error = match parser(&words) {
-        Err(error) if is_unknown_command(&error) => error,
-        result => return result,
-    };
     let asks_for_help = words.get(start).is_some_and(|word| word == "help");
     let start = start + usize::from(asks_for_help);
 
+    let mut error = match parser(&words) {
+        Ok(matches) => return Ok(matches),
+        Err(error) if is_unknown_command(&error) => error,
+        Err(error) => return Err(hide_password(error, words_from(&words, start))),
+    };
+
     // One line can need several steps: `user rm` becomes `account rm`, and then `account delete`.
     let mut is_guess = false;
-    while let Some(habit) = find_habit(words.get(start..).unwrap_or_default()) {
-        match habit {
-            Habit::Tip(tip) => return Err(with_tip(error, tip)),
-            Habit::Synonym { length, replacement } => {
+    let mut unknown = unknown_word(&error);
+    let mut tried_verbs = Vec::new();
+    loop {
+        match find_habit(words_from(&words, start)) {
+            Some(Habit::Tip(tip)) => return Err(with_tip(error, tip)),
+            Some(Habit::Synonym { length, replacement }) => {
                 words.splice(start..start + length, replacement.split(' ').map(OsString::from));
                 is_guess = true;
             }
+            None => {
+                let typed = words.iter_mut().skip(start).find(|word| **word == *unknown);
+                let verb = our_verb(&unknown).filter(|verb| !tried_verbs.contains(verb));
+                let (Some(typed), Some(verb)) = (typed, verb) else {
+                    return Err(with_close_suggestions(error));
+                };
+                *typed = verb.into();
+                tried_verbs.push(verb);
+                is_guess |= !DELETING_VERBS.contains(&unknown.as_str());
+            }
         }
 
-        match parser(&words) {
-            Ok(matches) => return accept_if_safe(matches, &words, is_guess, error),
-            Err(next) if is_unknown_command(&next) => error = next,
-            Err(next) => return Err(next),
+        let next = match parser(&words) {
+            Ok(matches) => return accept_if_safe(matches, words_from(&words, start), is_guess, error),
+            Err(next) if is_unknown_command(&next) => next,
+            Err(next) => return Err(hide_password(next, words_from(&words, start))),
+        };
+
+        // The error must name a word that the user has typed, and not a verb that was tried in its place.
+        unknown = unknown_word(&next);
+        if tried_verbs.is_empty() {
+            error = next;
         }
-    }
-
-    let Some(ContextValue::String(unknown)) = error.get(ContextKind::InvalidSubcommand) else {
-        return Err(error);
-    };
-    let typed = words
-        .iter_mut()
-        .skip(start)
-        .find(|word| *word == unknown.as_str());
-    let (Some(typed), Some(verb)) = (typed, our_verb(unknown)) else {
-        return Err(error);
-    };
-    *typed = verb.into();
-    is_guess |= unknown != "remove";
-
-    match parser(&words) {
-        Ok(matches) => accept_if_safe(matches, &words, is_guess, error),
-        // The command is still unknown after the verb was replaced, so return the first error, which names the word that the user
-        // typed.
-        Err(next) if is_unknown_command(&next) => Err(error),
-        Err(next) => Err(next),
     }
 }
 
@@ -275,8 +94,26 @@ pub(super) fn our_verb(word: &str) -> Option<&'static str> {
     Some(ours)
 }
 
+/// Replaces the first words of a command line by our names for them, such as `account` for `user`.
+pub(super) fn replace_synonyms(mut words: Vec<OsString>) -> Vec<OsString> {
+    while let Some(Habit::Synonym { length, replacement }) = find_habit(&words) {
+        words.splice(..length, replacement.split(' ').map(OsString::from));
+    }
+    words
+}
+
+fn words_from(words: &[OsString], start: usize) -> &[OsString] {
+    words.get(start..).unwrap_or_default()
+}
+
 fn is_unknown_command(error: &Error) -> bool {
     error.kind() == ErrorKind::InvalidSubcommand
+}
+
+/// The word that clap did not know as a command.
+fn unknown_word(error: &Error) -> String {
+    let word = error.get(ContextKind::InvalidSubcommand);
+    word.map(ToString::to_string).unwrap_or_default()
 }
 
 /// The synonym or tip that matches the most words at the start of a command line.
@@ -288,7 +125,8 @@ fn find_habit(words: &[OsString]) -> Option<Habit> {
     {
         // `doveadm who` has a tip of its own, `doveadm quota` shares that of `quota`, and the rest get that of `doveadm`.
         let own_tip = tip.filter(|(length, _)| *length > 1);
-        let (_, tip) = own_tip.or_else(|| longest_match(TIPS, rest)).or(tip)?;
+        let shared_tip = || longest_match(TIPS, &replace_synonyms(rest.to_vec()));
+        let (_, tip) = own_tip.or_else(shared_tip).or(tip)?;
         return Some(Habit::Tip(tip));
     }
 
@@ -305,13 +143,18 @@ fn longest_match(table: &[(&str, &'static str)], words: &[OsString]) -> Option<(
     let mut matches = Vec::new();
     for (phrases, answer) in table {
         for phrase in phrases.split('|') {
-            let phrase: Vec<OsString> = phrase.split(' ').map(OsString::from).collect();
-            if words.starts_with(&phrase) {
-                matches.push((phrase.len(), *answer));
+            if begins_with(words, phrase) {
+                matches.push((phrase.split(' ').count(), *answer));
             }
         }
     }
     matches.into_iter().max_by_key(|(length, _)| *length)
+}
+
+/// Whether the first of `words` are those of `phrase`, which has spaces between its words.
+fn begins_with(words: &[OsString], phrase: &str) -> bool {
+    let phrase: Vec<OsString> = phrase.split(' ').map(OsString::from).collect();
+    words.starts_with(&phrase)
 }
 
 /// Lets a rewritten command line run, or else returns `error` with the name of the command as a tip.
@@ -325,18 +168,76 @@ fn accept_if_safe(
         return Err(error);
     };
     let spec = invocation.operation.spec;
+    let verb = spec.name.rsplit(' ').next().unwrap_or(spec.name);
 
     // clap expands abbreviations, but `user su` is too vague to suspend an account, and `space remove` is not `space deleted`.
-    let verb = spec.name.rsplit(' ').next().unwrap_or(spec.name);
-    let is_spelled_out = words
-        .iter()
-        .any(|word| word == verb || (verb == "remove" && word == "delete"));
-    let is_risky = is_guess && matches!(spec.effect, Effect::Permanent(_));
-
-    if is_risky || !is_spelled_out {
+    let typed_verb = words.get(spec.name.matches(' ').count());
+    if typed_verb.is_none_or(|typed| typed != verb) {
         return Err(with_tip(error, &format!("you may mean `{}`", spec.name)));
     }
+
+    // Even a deletion that can usually be undone may be final: `account delete --now` is, and `domain delete` loses the DKIM keys.
+    let is_destructive = DELETING_VERBS.contains(&verb) || matches!(spec.effect, Effect::Permanent(_));
+    if is_guess && is_destructive {
+        let tip = format!(
+            "a command that deletes or cannot be undone runs only under its own name: `{}`",
+            spec.name
+        );
+        return Err(with_tip(error, &tip));
+    }
     Ok(matches)
+}
+
+/// Keeps a surplus argument out of the error if it may be a password. Other servers take passwords as arguments, as in
+/// `account create ADDRESS PASSWORD`.
+fn hide_password(mut error: Error, words: &[OsString]) -> Error {
+    let surplus = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+    if error.kind() != ErrorKind::UnknownArgument || surplus.is_none_or(|word| word.starts_with('-')) {
+        return error;
+    }
+
+    let secret = arguments::operations()
+        .into_iter()
+        .filter(|operation| begins_with(words, operation.spec.name))
+        .find_map(|operation| operation.secret());
+    let Some(secret) = secret else {
+        return error;
+    };
+
+    error.insert(ContextKind::InvalidArg, ContextValue::String("...".to_owned()));
+    let tip = format!("the {} is asked for, or read from standard input", secret.name);
+    with_tip(error, &tip)
+}
+
+/// Keeps only those of clap's suggestions that a typing error or an abbreviation explains. clap also suggests words that merely have
+/// some letters in common, such as `release` for `freeze`.
+fn with_close_suggestions(mut error: Error) -> Error {
+    let typed = unknown_word(&error);
+    let mut suggestions = match error.remove(ContextKind::SuggestedSubcommand) {
+        Some(ContextValue::Strings(suggestions)) => suggestions,
+        Some(ContextValue::String(suggestion)) => vec![suggestion],
+        _ => Vec::new(),
+    };
+    suggestions.retain(|command| {
+        command.starts_with(&typed) || strsim::damerau_levenshtein(command, &typed) <= MAX_TYPING_ERRORS
+    });
+
+    if !suggestions.is_empty() {
+        error.insert(
+            ContextKind::SuggestedSubcommand,
+            ContextValue::Strings(suggestions),
+        );
+        return error;
+    }
+
+    // A word with a dot is an address or a domain, as in Dovecot's `user ADDRESS`.
+    if typed.contains(['.', '@']) {
+        return with_tip(
+            error,
+            "a verb such as `show` or `list` must come before this argument; --help lists the verbs",
+        );
+    }
+    error
 }
 
 /// Puts a tip in place of clap's own suggestions, which go only by spelling.

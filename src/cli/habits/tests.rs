@@ -57,10 +57,10 @@ fn familiar_words_run_our_commands() {
     for mut parser in parsers() {
         for (line, name) in [
             ("user add a", "account add"),
-            ("user remove a", "account delete"),
+            ("user display a", "account show"),
             ("users ls", "account list"),
-            ("config account rm a", "account delete"),
-            ("ban rm 192.0.2.1", "ban remove"),
+            ("config account add a", "account add"),
+            ("domain dkim ls a", "domain key list"),
             ("domain create a", "domain add"),
             ("dkim list a", "domain key list"),
             ("dns a", "domain dns"),
@@ -91,6 +91,21 @@ fn other_words_name_the_right_command() {
             ("config test", "`check config`"),
             ("dkim remove a b", "`domain key retire`"),
             ("dns publish a", "`domain publish`"),
+            ("user remove a", "own name: `account delete`"),
+            ("config account rm a", "own name: `account delete`"),
+            ("ban rm 192.0.2.1", "own name: `ban remove`"),
+            ("vacation rm a", "`vacation off`"),
+            ("config rm a", "`setting reset`"),
+            ("mox config test", "`check config`"),
+            ("mox dkim gen", "`domain key add`"),
+            ("mailbox create a b", "folders"),
+            ("exim -qff", "`queue retry`"),
+            ("postsuper -r ALL", "`queue retry`"),
+            ("queue freeze 1", "`queue hold`"),
+            ("user a@example.org", "a verb such as `show`"),
+            ("acount list", "'account'"),
+            ("help ban delete", "ban remove"),
+            ("tier rm a", "unrecognized subcommand 'rm'"),
             ("logs", "journalctl"),
             ("user", "app-password"),
             ("help user", "app-password"),
@@ -111,7 +126,7 @@ fn valid_lines_and_abbreviations_keep_their_meaning() {
         for (line, name) in [
             ("fetch re a b", "fetch resume"),
             ("webhook rep 1", "webhook replay"),
-            ("ban del 192.0.2.1", "ban remove"),
+            ("sender de a", "sender deny"),
             ("backup remove", "backup"),
             ("account show remove", "account show"),
             ("find user", "find"),
@@ -122,7 +137,7 @@ fn valid_lines_and_abbreviations_keep_their_meaning() {
 }
 
 #[test]
-fn a_guess_runs_nothing_permanent_and_nothing_abbreviated() {
+fn a_guess_runs_nothing_destructive_and_nothing_abbreviated() {
     for mut parser in parsers() {
         for line in [
             "token r 1",
@@ -131,6 +146,12 @@ fn a_guess_runs_nothing_permanent_and_nothing_abbreviated() {
             "mail rm a b",
             "user erase a",
             "user su a",
+            "user su a --reason suspend",
+            "user delete a --now",
+            "account rm a --now",
+            "domains rm a",
+            "account app-password d a b",
+            "ban del 192.0.2.1",
             "dkim retire a b",
             "space remove",
             "doveadm kick a",
@@ -138,6 +159,34 @@ fn a_guess_runs_nothing_permanent_and_nothing_abbreviated() {
         ] {
             assert!(resolve(&mut parser, line).is_err(), "{line}");
         }
+    }
+}
+
+#[test]
+fn an_error_does_not_repeat_a_password() {
+    for mut parser in parsers() {
+        for line in [
+            "account add a hunter2",
+            "account create a hunter2",
+            "user passwd a hunter2",
+        ] {
+            let error = resolve(&mut parser, line).unwrap_err();
+            assert!(
+                !error.contains("hunter2") && error.contains("standard input"),
+                "{line}: {error}"
+            );
+        }
+
+        let error = resolve(&mut parser, "account add a --hsah").unwrap_err();
+        assert!(error.contains("--hsah"), "{error}");
+    }
+}
+
+#[test]
+fn a_command_that_only_looks_alike_is_not_suggested() {
+    for mut parser in parsers() {
+        let error = resolve(&mut parser, "queue reverse").unwrap_err();
+        assert!(!error.contains("similar"), "{error}");
     }
 }
 

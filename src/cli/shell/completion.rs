@@ -1,6 +1,6 @@
 //! Completes commands and options from their clap definitions, and values by asking the server.
 
-use std::{path::Path, time::Duration};
+use std::{ffi::OsString, path::Path, time::Duration};
 
 use clap::{Arg, Command};
 use operation_schema::{protocol::Request, words};
@@ -28,6 +28,7 @@ pub(super) fn complete(shell: &Command, before: &str) -> Option<Completion> {
     let is_typed = |word: &words::ParsedWord| word.open.is_some() || !before.ends_with(char::is_whitespace);
     let last = words.pop_if(|word| is_typed(word));
     let (start, begun) = last.map_or((before.len(), String::new()), |word| (word.start, word.text));
+    let words = habits::replace_synonyms(words.into_iter().map(|word| word.text.into()).collect());
     let (command, arguments, option) = position(shell, &words);
     let positionals: Vec<&Arg> = command.get_positionals().collect();
     let many = positionals
@@ -64,17 +65,18 @@ pub(super) fn complete(shell: &Command, before: &str) -> Option<Completion> {
 
 /// Finds the parser's position after `words`: the current subcommand, the number of its arguments so far, and the option that expects
 /// a value next.
-fn position<'c>(shell: &'c Command, words: &[words::ParsedWord]) -> (&'c Command, usize, Option<&'c Arg>) {
+fn position<'c>(shell: &'c Command, words: &[OsString]) -> (&'c Command, usize, Option<&'c Arg>) {
     let (mut command, mut arguments, mut option) = (shell, 0, None);
     for word in words {
+        let word = word.to_string_lossy();
         let below = command
-            .find_subcommand(&word.text)
-            .or_else(|| command.find_subcommand(habits::our_verb(&word.text)?));
+            .find_subcommand(&*word)
+            .or_else(|| command.find_subcommand(habits::our_verb(&word)?));
         let options = || command.get_arguments().filter(|arg| arg.get_long().is_some());
         if option.take().is_some() {
             continue;
         }
-        if let Some(name) = word.text.strip_prefix("--") {
+        if let Some(name) = word.strip_prefix("--") {
             option = options().find(|arg| arg.get_long() == Some(name) && arg.get_action().takes_values());
         } else if let Some(below) = below.filter(|_| arguments == 0) {
             command = below;
@@ -119,6 +121,9 @@ mod tests {
         let value = |format: &str, beginning: &str| Some((format.to_owned(), beginning.to_owned()));
         assert_eq!(found("account show al").value, value("account", "al"));
         assert_eq!(found("account remove al").value, value("account", "al"));
+        assert_eq!(found("user show al").value, value("account", "al"));
+        assert_eq!(candidates("dkim li"), ["list"]);
+        assert_eq!(candidates("ban delete --dr"), ["--dry-run"]);
         assert_eq!(found("who --listener ").value, value("listener", ""));
         assert_eq!(found("queue release a b").value, value("message", "b"));
         assert_eq!(found("account show x ").value, None);

@@ -6,20 +6,27 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use operation_schema::words::quoted;
+use operation_schema::words::{self, quoted};
 use rustyline::{
-    CompletionType, Context, Helper, completion::Completer, error::ReadlineError, highlight::Highlighter,
-    hint::Hinter, history::FileHistory, validate::Validator,
+    CompletionType, Context, Helper,
+    completion::Completer,
+    error::ReadlineError,
+    highlight::Highlighter,
+    hint::Hinter,
+    history::{FileHistory, History as _},
+    validate::Validator,
 };
 
 use super::completion::{complete, values};
-use crate::cli::arguments::of_shell;
+use crate::cli::arguments::{self, of_shell};
 
 /// The maximum number of lines in the shell's history.
 const HISTORY: usize = 5000;
 
 pub(super) struct Editor {
     editor: rustyline::Editor<Candidates, FileHistory>,
+    /// The lines of the history file. The editor's own history also has the lines that must not be saved.
+    saved_lines: FileHistory,
     history: Option<PathBuf>,
 }
 
@@ -31,6 +38,7 @@ impl Editor {
             .history_ignore_space(true)
             .completion_type(CompletionType::List)
             .build();
+        let mut saved_lines = FileHistory::with_config(&config);
         let mut editor = rustyline::Editor::with_config(config)?;
         editor.set_helper(Some(Candidates {
             commands: of_shell(),
@@ -40,21 +48,41 @@ impl Editor {
         if let Some(history) = &history {
             // An error is ignored, because the history file may not exist yet.
             drop(editor.load_history(history));
+            drop(saved_lines.load(history));
         }
-        Ok(Self { editor, history })
+        Ok(Self {
+            editor,
+            saved_lines,
+            history,
+        })
     }
 
-    /// Reads a line, and writes it to the history at once.
+    /// Reads a line, and writes it to the history file at once, unless it may contain a secret.
     pub(super) fn read(&mut self, prompt: &str) -> Result<String, ReadlineError> {
         let line = self.editor.readline(prompt)?;
-        if self.editor.add_history_entry(line.as_str())?
-            && let Some(history) = &self.history
+        self.editor.add_history_entry(line.as_str())?;
+
+        if let Some(history) = &self.history
+            && may_be_saved(&line)
+            && self.saved_lines.add(&line)?
         {
             // An error is ignored, because the home directory may be full or read-only.
-            drop(self.editor.append_history(history));
+            drop(self.saved_lines.append(history));
         }
         Ok(line)
     }
+}
+
+/// Whether a line may go into the history file. A line that cannot be parsed may not, because it may have a password in a place
+/// where another mail server expects one.
+fn may_be_saved(line: &str) -> bool {
+    let Ok(words) = words::split(line) else {
+        return false;
+    };
+    let Ok(matches) = arguments::parse_for_shell(words::join_sizes(words)) else {
+        return false;
+    };
+    arguments::invocation(&matches).is_none_or(|(invocation, _)| !invocation.has_private_value())
 }
 
 /// Creates the history file so that other users cannot read it, and returns its path. `None` without a usable home directory.
@@ -118,3 +146,25 @@ impl Highlighter for Candidates {}
 impl Validator for Candidates {}
 
 impl Helper for Candidates {}
+
+#[cfg(test)]
+mod tests {
+    use super::may_be_saved;
+
+    #[test]
+    fn lines_that_may_have_a_secret_stay_out_of_the_history_file() {
+        for line in ["account add a@example.org", "user ls", "watch queue list"] {
+            assert!(may_be_saved(line), "{line}");
+        }
+        for line in [
+            "account add a@example.org --hash {PLAIN}secret",
+            "user add a@example.org --hash {PLAIN}secret",
+            "cluster join 192.0.2.1:2480 secret",
+            "account password a@example.org secret",
+            "doveadm pw -p secret",
+            "account password 'secret",
+        ] {
+            assert!(!may_be_saved(line), "{line}");
+        }
+    }
+}
