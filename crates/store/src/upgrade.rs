@@ -235,7 +235,7 @@ impl Upgrade<'_> {
     }
 }
 
-fn write<R: Record>(key: Key, row: &R) -> Result<Write, StoreError> {
+fn encode_as_write<R: Record>(key: Key, row: &R) -> Result<Write, StoreError> {
     let octets = record::encode(row).map_err(|error| StoreError::Unreadable(error.to_string()))?;
     Ok((key, Some(octets)))
 }

@@ -217,7 +217,7 @@ impl Commits {
             uids,
             only_deleted: false,
         };
-        let recorded = restricted::record_restricted_deletions(&self.node, &expunge).await;
+        let recorded = restricted::record_deletions(&self.node, &expunge).await;
         recorded.map_err(commit_error)
     }
 
