@@ -212,7 +212,7 @@ pub enum Route {
     Local(AccountId),
     /// The message is sent to the mail exchangers (MX) of this remote domain.
     Remote(DomainName),
-    /// The message is discarded. This route exists for benchmarks of how fast mail is accepted.
+    /// The message is discarded, for example because a scanner asked for that, or because the recipient is an alias without targets.
     Discard,
     /// The message is passed to the mail queue of another tenant of this server, which resolves the recipient's address.
     Tenant(TenantId),
