@@ -185,7 +185,7 @@ fn an_error_does_not_repeat_a_password() {
 #[test]
 fn a_command_that_only_looks_alike_is_not_suggested() {
     for mut parser in parsers() {
-        let error = resolve(&mut parser, "queue reverse").unwrap_err();
+        let error = resolve(&mut parser, "queue freezes").unwrap_err();
         assert!(!error.contains("similar"), "{error}");
     }
 }
