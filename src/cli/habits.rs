@@ -8,7 +8,7 @@
 
 mod words;
 
-use std::ffi::OsString;
+use std::{ffi::OsString, path::Path};
 
 use clap::{
     ArgMatches, Error,
@@ -16,7 +16,7 @@ use clap::{
 };
 use operation_schema::Effect;
 
-use self::words::{FOREIGN_PROGRAMS, SYNONYMS, TIPS, VERBS};
+use self::words::{BACKUP_VERBS, FOREIGN_PROGRAMS, SYNONYMS, TIPS, VERBS};
 use super::arguments;
 
 /// The two verbs with which our own commands delete something.
@@ -46,7 +46,7 @@ pub(super) fn parse(
     let start = start + usize::from(asks_for_help);
 
     let mut error = match parser(&words) {
-        Ok(matches) => return Ok(matches),
+        Ok(matches) => return refuse_verb_as_directory(words_from(&words, start)).map(|()| matches),
         Err(error) if is_unknown_command(&error) => error,
         Err(error) => return Err(hide_password(error, words_from(&words, start))),
     };
@@ -188,11 +188,31 @@ fn accept_if_safe(
     Ok(matches)
 }
 
+/// Refuses `backup delete` and the like, which would make a backup in a new directory of that name. If the directory exists, the word
+/// is taken for its name.
+fn refuse_verb_as_directory(words: &[OsString]) -> Result<(), Error> {
+    let [command, directory, ..] = words else {
+        return Ok(());
+    };
+    let is_verb = BACKUP_VERBS.iter().any(|verb| directory == verb);
+    if command != "backup" || !is_verb || Path::new(directory).exists() {
+        return Ok(());
+    }
+
+    let word = directory.display();
+    let message = format!(
+        "there is no command 'backup {word}'\n\n  tip: `backup DIRECTORY` makes a backup, its option --keep deletes older ones, and \
+         `backup list` lists them; for a new directory of this name, write ./{word}\n"
+    );
+    Err(Error::raw(ErrorKind::InvalidValue, message))
+}
+
 /// Keeps a surplus argument out of the error if it may be a password. Other servers take passwords as arguments, as in
 /// `account create ADDRESS PASSWORD`.
 fn hide_password(mut error: Error, words: &[OsString]) -> Error {
     let surplus = error.get(ContextKind::InvalidArg).map(ToString::to_string);
-    if error.kind() != ErrorKind::UnknownArgument || surplus.is_none_or(|word| word.starts_with('-')) {
+    let may_be_password = surplus.is_some_and(|word| !word.starts_with('-') || word == "--password");
+    if error.kind() != ErrorKind::UnknownArgument || !may_be_password {
         return error;
     }
 
@@ -204,6 +224,7 @@ fn hide_password(mut error: Error, words: &[OsString]) -> Error {
         return error;
     };
 
+    error.remove(ContextKind::SuggestedArg);
     error.insert(ContextKind::InvalidArg, ContextValue::String("...".to_owned()));
     let tip = format!("the {} is asked for, or read from standard input", secret.name);
     with_tip(error, &tip)

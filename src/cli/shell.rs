@@ -79,6 +79,9 @@ impl Shell {
                 // Without a terminal, run the command in this process, because it may read a password from the next line of input.
                 perform_line(target, &line)?
             };
+            if exit == Exit::DONE {
+                editor.save(&line)?;
+            }
         }
     }
 

@@ -99,6 +99,9 @@ fn other_words_name_the_right_command() {
             ("mox config test", "`check config`"),
             ("mox dkim gen", "`domain key add`"),
             ("mailbox create a b", "folders"),
+            ("backup delete", "./delete"),
+            ("exim -bt a", "`whatif`"),
+            ("user add a --password=b", "standard input"),
             ("exim -qff", "`queue retry`"),
             ("postsuper -r ALL", "`queue retry`"),
             ("queue freeze 1", "`queue hold`"),
@@ -127,7 +130,7 @@ fn valid_lines_and_abbreviations_keep_their_meaning() {
             ("fetch re a b", "fetch resume"),
             ("webhook rep 1", "webhook replay"),
             ("sender de a", "sender deny"),
-            ("backup remove", "backup"),
+            ("backup ./remove", "backup"),
             ("account show remove", "account show"),
             ("find user", "find"),
         ] {

@@ -14,6 +14,9 @@ pub(super) const VERBS: [(&str, &str); 9] = [
     ("passwd", "password"),
 ];
 
+/// Words that are meant as verbs after `backup`, although that command would take them for the name of a directory.
+pub(super) const BACKUP_VERBS: [&str; 8] = ["add", "create", "delete", "ls", "prune", "remove", "rm", "show"];
+
 /// Programs of other mail servers. The words after such a name can only produce a tip; they are never run.
 pub(super) const FOREIGN_PROGRAMS: [&str; 3] = ["doveadm", "mox", "stalwart-cli"];
 
@@ -43,7 +46,7 @@ pub(super) const TIPS: &[(&str, &str)] = &[
         "`queue retry --older-than 0s` tries to deliver all waiting mail now; `queue retry` also takes ids and other filters",
     ),
     (
-        "postqueue|qshape|showq|queue status|exim|exim4|exiqgrep|exiqsumm",
+        "postqueue|qshape|showq|queue status|exim -bp|exim -bpc|exiqgrep|exiqsumm",
         "`queue list` shows the queue, `queue why` explains why mail waits, and `queue retry` tries to deliver it now",
     ),
     (
@@ -55,6 +58,14 @@ pub(super) const TIPS: &[(&str, &str)] = &[
     (
         "postcat|queue dump|queue cat|exim -Mvh|exim -Mvb|exim -Mvc",
         "`queue show` shows the envelope of a message in the queue, and `queue export` prints the whole message in base64",
+    ),
+    (
+        "exim -bt|exim -bv|exim -bh",
+        "`whatif` shows what the server would do with a message",
+    ),
+    (
+        "queue suppress",
+        "`suppression list` lists the addresses to which users cannot write",
     ),
     // Configuration and the service.
     (
@@ -84,13 +95,13 @@ pub(super) const TIPS: &[(&str, &str)] = &[
         "`log list` shows the log levels, and `log level` changes them",
     ),
     (
-        "logs|maillog|exigrep|log show|log tail|log find|log errors",
+        "logs|maillog|exigrep|exim -Mvl|log show|log tail|log find|log errors",
         "the log is in the journal (journalctl -u angarium); `find` searches for a message, `trail` shows what happened to it, \
          and `log level` changes how much is logged",
     ),
     (
-        "stats|metrics",
-        "`status` shows the state of the server, and `top` its load",
+        "stats|metrics|exiwhat|pflogsumm",
+        "`status` shows the state of the server, `top` its load, `who` its sessions, and `today` a summary of the day",
     ),
     // Accounts and addresses.
     (
@@ -122,6 +133,14 @@ pub(super) const TIPS: &[(&str, &str)] = &[
     (
         "alias addaddr|alias rmaddr",
         "`alias member add` and `alias member remove` change the targets of an alias",
+    ),
+    (
+        "group add-members|group remove-members",
+        "`group member add` and `group member remove` change the members of a group",
+    ),
+    (
+        "account totp delete|account totp remove",
+        "`account totp reset` removes the second factor of an account",
     ),
     (
         "list|lists",
@@ -158,13 +177,17 @@ pub(super) const TIPS: &[(&str, &str)] = &[
     ),
     // DNS and certificates.
     (
-        "spf|mx|ptr|rdns|mta-sts|mtasts|dane|dns publish",
+        "mox config dnscheck|mox config dnsrecords|spf|mx|ptr|rdns|mta-sts|mtasts|dane|dns publish",
         "`domain dns` shows the DNS records of a domain, `domain check` tests them, and `domain publish` writes them \
          to your DNS provider",
     ),
     (
-        "domain key delete|domain key remove|domain key gen|domain key genrsa|domain key gened25519|domain key lookup|domain key generate|domain key rotate|domain key show|domain key txt",
+        "domain key delete|domain key remove|domain key gen|domain key genrsa|opendkim-genkey|stalwart-cli dkim|domain key gened25519|domain key lookup|domain key generate|domain key rotate|domain key show|domain key txt",
         "`domain key add` makes DKIM keys, `domain dns` shows their DNS records, and `domain key retire` deletes keys",
+    ),
+    (
+        "report|reports",
+        "`dmarc reports` summarises the DMARC reports of other servers",
     ),
     (
         "ssl|acme|certbot|letsencrypt",
@@ -172,7 +195,7 @@ pub(super) const TIPS: &[(&str, &str)] = &[
     ),
     // Spam and abuse.
     (
-        "sa-learn|rspamc|rspamadm|filter list|filter status|filter check|filter test",
+        "sa-learn|spamc|rspamc|rspamadm|filter list|filter status|filter check|filter test",
         "`filter learn` trains the spam filter, `filter explain` explains a verdict, and `quarantine list` shows the held mail",
     ),
     (
@@ -202,6 +225,7 @@ pub(super) const TIPS: &[(&str, &str)] = &[
         "expunge|mail expunge|doveadm purge",
         "`mail delete` deletes a message, and `retention set` limits how long mail stays in a folder",
     ),
+    ("doveadm move", "`mail move` moves a message to another folder"),
     (
         "force-resync|index|reindex|fts",
         "`mailbox check` checks the mailboxes of an account, and `mailbox reindex` rebuilds their search index",
@@ -227,7 +251,7 @@ pub(super) const TIPS: &[(&str, &str)] = &[
         "`mailbox export` exports the mail of an account, and `backup` backs up the whole server",
     ),
     (
-        "doveadm|mox|stalwart-cli",
+        "doveadm|mox|stalwart-cli|exim|exim4",
         "`account`, `domain`, `mailbox` and `queue` have the usual tasks, and `help` lists all commands",
     ),
 ];

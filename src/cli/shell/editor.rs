@@ -1,7 +1,9 @@
 //! The line editor of the admin shell, with history and tab completion.
 
 use std::{
-    env, fs,
+    env,
+    ffi::OsString,
+    fs,
     os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
 };
@@ -57,32 +59,41 @@ impl Editor {
         })
     }
 
-    /// Reads a line, and writes it to the history file at once, unless it may contain a secret.
+    /// Reads a line. The line can be recalled until the shell ends, but only [`Self::save`] writes it to the history file.
     pub(super) fn read(&mut self, prompt: &str) -> Result<String, ReadlineError> {
         let line = self.editor.readline(prompt)?;
         self.editor.add_history_entry(line.as_str())?;
+        Ok(line)
+    }
 
+    /// Appends a line that has succeeded to the history file, unless it may contain a secret. A line that has failed must not get
+    /// here, because it may have a password in a place where another mail server expects one.
+    pub(super) fn save(&mut self, line: &str) -> Result<(), ReadlineError> {
         if let Some(history) = &self.history
-            && may_be_saved(&line)
-            && self.saved_lines.add(&line)?
+            && words::split(line).is_ok_and(|words| is_free_of_secrets(words::join_sizes(words)))
+            && self.saved_lines.add(line)?
         {
             // An error is ignored, because the home directory may be full or read-only.
             drop(self.saved_lines.append(history));
         }
-        Ok(line)
+        Ok(())
     }
 }
 
-/// Whether a line may go into the history file. A line that cannot be parsed may not, because it may have a password in a place
-/// where another mail server expects one.
-fn may_be_saved(line: &str) -> bool {
-    let Ok(words) = words::split(line) else {
+/// Whether a command line has neither a value that the audit log omits, nor a URL, which can hold a password or be a secret itself.
+fn is_free_of_secrets(words: Vec<OsString>) -> bool {
+    if words.iter().any(|word| word.to_string_lossy().contains("://")) {
+        return false;
+    }
+    let Ok(matches) = arguments::parse_for_shell(words) else {
         return false;
     };
-    let Ok(matches) = arguments::parse_for_shell(words::join_sizes(words)) else {
-        return false;
-    };
-    arguments::invocation(&matches).is_none_or(|(invocation, _)| !invocation.has_private_value())
+
+    if let Some(watch) = matches.subcommand_matches("watch") {
+        let watched = watch.get_many::<String>("command").into_iter().flatten();
+        return is_free_of_secrets(watched.map(OsString::from).collect());
+    }
+    arguments::invocation(&matches).is_some_and(|(invocation, _)| !invocation.has_private_value())
 }
 
 /// Creates the history file so that other users cannot read it, and returns its path. `None` without a usable home directory.
@@ -149,7 +160,11 @@ impl Helper for Candidates {}
 
 #[cfg(test)]
 mod tests {
-    use super::may_be_saved;
+    use super::*;
+
+    fn may_be_saved(line: &str) -> bool {
+        is_free_of_secrets(line.split(' ').map(OsString::from).collect())
+    }
 
     #[test]
     fn lines_that_may_have_a_secret_stay_out_of_the_history_file() {
@@ -162,7 +177,8 @@ mod tests {
             "cluster join 192.0.2.1:2480 secret",
             "account password a@example.org secret",
             "doveadm pw -p secret",
-            "account password 'secret",
+            "watch account add a@example.org --hash {PLAIN}secret",
+            "collection subscribe a@example.org https://example.org/secret.ics",
         ] {
             assert!(!may_be_saved(line), "{line}");
         }
