@@ -2,7 +2,7 @@
 //!
 //! The app and the server act with the owner's rights on three things that a client writes:
 //!
-//! - The app's header fields in a draft name files to attach and copies to remove. [`FieldRenamer`] spoils their names.
+//! - The app's header fields in a draft name files to attach and copies to remove. `FieldRenamer` spoils their names.
 //! - A later version of a draft makes the server forget the deleted one. [`record`] notes the messages that do not count as one, and
 //!   [`record_deletions`] those that are never forgotten in this way.
 //! - The keyword [`ASSISTANT_KEYWORD`] makes the app name an assistant as the author. A restricted credential can neither set nor
