@@ -57,7 +57,7 @@ pub(super) const TIPS: &[(&str, &str)] = &[
     ),
     (
         "postcat|queue dump|queue cat|exim -Mvh|exim -Mvb|exim -Mvc",
-        "`queue show` shows the envelope of a message in the queue, and `queue export` prints the whole message in base64",
+        "`queue show` shows the envelope of a message in the queue, but not its text; `quarantine show` previews mail in quarantine",
     ),
     (
         "exim -bt|exim -bv|exim -bh",
