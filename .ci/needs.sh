@@ -300,19 +300,32 @@ need_optimised() {
     export ANGARIUM=$CARGO_TARGET_DIR/$profile/angarium
 }
 
-# A debug build without pages, in a target directory of its own, so that it replaces none of today's programs.
+# A build without pages, in a target directory of its own, so that it replaces none of today's programs. The profile is dev or release.
 install_release() {
-    local commit=$1 directory=$2 work
+    local commit=$1 profile=$2 directory=$3 work
     work=$(mktemp --directory --tmpdir="$RUN")
     git archive "$commit" | tar --extract --directory "$work"
 
-    (cd "$work" && ANGARIUM_PAGES=none CARGO_INCREMENTAL=0 CARGO_TARGET_DIR=target command cargo build --locked --bin angarium)
-    install -D --strip "$work/target/debug/angarium" "$directory/angarium"
+    (
+        cd "$work" || exit
+        ANGARIUM_PAGES=none CARGO_INCREMENTAL=0 CARGO_TARGET_DIR=target command cargo build --locked --profile "$profile" --bin angarium
+    )
+    if [ "$profile" = dev ]; then
+        install -D --strip "$work/target/debug/angarium" "$directory/angarium"
+    else
+        install -D "$work/target/$profile/angarium" "$directory/angarium"
+    fi
     rm -r "$work"
 }
 
 # Sets PREVIOUS to the program of an earlier commit.
 need_release() {
-    install_once "angarium-$1" "$1" install_release "$1"
+    install_once "angarium-$1" "$1" install_release "$1" dev
     export PREVIOUS=$CACHE/angarium-$1/angarium
+}
+
+# Sets PREVIOUS to the program of an earlier commit, with its symbols, as `cargo build --release` makes it with today's compiler.
+need_optimised_release() {
+    install_once "angarium-$1-release" "$1 $(rustc --version)" install_release "$1" release
+    export PREVIOUS=$CACHE/angarium-$1-release/angarium
 }

@@ -94,6 +94,7 @@ documentation    release  -        cargo doc
 rust-api         release  -        the public Rust items of 1.0.0 are kept, and the check finds planted breaks
 rust-api-latest  release  -        those of each later release are kept
 release          release  -        cargo build --release, and the first steps of the README with that program
+counts           release  -        instructions, allocations and syncs of four operations against the last release, which this builds
 dist-libraries   release  -        the first half of the dist build
 dist             release  -        its second half, and the first steps with that program
 deb              release  -        the first steps with the program of the Debian package
@@ -765,6 +766,16 @@ step_release() {
     need_tools
     need_optimised release
     tests/interop/deployment/first_steps.sh "$ANGARIUM"
+}
+
+step_counts() {
+    [ -z "${ANGARIUM_PROGRAMS:-}" ] || skip "ANGARIUM_PROGRAMS is set, and only builds of the same profile and compiler can be compared"
+    need_debian python3:python3 valgrind:valgrind libssl-dev
+    need_optimised release
+    need_optimised_release "${RELEASES[-1]}"
+
+    tests/bench/counts_test.py "$ANGARIUM"
+    tests/bench/counts.py "$ANGARIUM" "$PREVIOUS"
 }
 
 step_clippy() {
