@@ -1,7 +1,8 @@
 """Plays one day of mail against Angarium, Postfix with Dovecot and rspamd, Stalwart and mox, and compares what they use.
 
 plan.py says what happens in the day. Each site is loaded with the old mail once. For a round, a copy of it is started with limited
-memory, its clients connect, and its files are dropped from the page cache. Only what follows is measured, until the site is idle again.
+memory, its clients connect, and its files are dropped from the page cache. What follows is measured, until the site is idle again. The CPU
+time also includes the start, with the background work that it causes, but not the first logins of the clients.
 
 It needs root, 8 GB and 4 more for each site, and these Debian packages: iproute2 python3-cryptography postfix dovecot-imapd
 dovecot-lmtpd dovecot-sieve dovecot-auth-lua dovecot-fts-xapian rspamd redis-server. Stalwart and mox take part if their programs are
@@ -112,9 +113,14 @@ def measure(site, plan, corpus, options):
     figures = {}
     with site.running(directory, plan, options.memory * MIB):
         site.finish_starting()
-        figures["CPU time of the start, s"] = site.group.cpu_seconds()
+        site.group.settle()
+        start_seconds = site.group.cpu_seconds()
+
         day = Day(plan, corpus, site)
         asyncio.run(play(day, options, figures))
+
+    total_seconds = start_seconds + figures["CPU time without the start, s"]
+    figures = {"CPU time, s": total_seconds, "CPU time of the start, s": start_seconds, **figures}
     figures["on disk, MiB"] = site.disk_usage() / MIB
 
     figures.update(report.latencies(day.milliseconds))

@@ -6,7 +6,7 @@ from report import number
 
 # The name of a figure, and the title of its panel.
 PANELS = {
-    "CPU time, s": "CPU time, s",
+    "CPU time, s": "CPU time with the start, s",
     "peak memory, MiB": "peak memory, MiB",
     "on disk, MiB": "disk space, MiB",
     "written, MiB": "written, MiB",

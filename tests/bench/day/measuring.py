@@ -141,7 +141,7 @@ def measured(group, directory, figures):
         sampler.join()
         assert not group.killed_for_memory(), "the kernel has killed a process of the site: it needs more --memory"
 
-    figures["CPU time, s"] = group.cpu_seconds() - cpu
+    figures["CPU time without the start, s"] = group.cpu_seconds() - cpu
     figures["peak memory, MiB"] = max(samples) / MIB
     transfers = group.transfers() - transfers
     figures["written, MiB"] = (transfers["write_bytes"] - transfers["cancelled_write_bytes"]) / MIB

@@ -48,6 +48,7 @@ def description(plan, corpus, sites, options):
     )
     for note in dict.fromkeys(note for site in sites for note in site.NOTES):
         yield f"- {note}"
+    yield "- The CPU time includes one start of the loaded site, until it is idle, but not the logins of the clients that idle already."
     yield "- Memory is anonymous and shared memory, sampled 20 times a second: no page cache, no program code, nothing of the kernel."
     yield "- Written are the bytes of files that the processes have made dirty, logs included. Disk space is without logs."
 

@@ -74,7 +74,7 @@ class Site:
         """Builds the full-text index of these accounts, if the site has to be told."""
 
     def finish_starting(self):
-        """Has the site do now what it does once after a start: in a sample of minutes, that would count like the work of many days."""
+        """Has the site do now the background work that follows a start, so that all of that work counts for the start."""
 
     def finish_loading(self):
         """Is called when the loaded site has stopped."""
@@ -103,11 +103,10 @@ class Angarium(Site):
     ERRORS = r" (WARN|ERROR) "
     NOTES = [
         "Angarium syncs each message and each change, flags included, before it answers.",
-        "After a start, Angarium tests each password once for placeholders. That is done before the day, and has a row of its own.",
+        "Angarium's start includes its routine checks. It tests each password for placeholders only once, during the loading.",
     ]
     SETTINGS = [
         "server.profile=production",
-        "alerts.postmaster=false",
         f"server.hostname={HOSTNAME}",
         "outbound.dns=127.0.0.1:53",
         "auth.remember=1h",
@@ -133,6 +132,10 @@ class Angarium(Site):
         self.program = program
         self.settings = settings
         self.stamp = f"{fingerprint(program)} {settings}"
+
+        # Version 1.1 sends the postmaster no alerts, and would refuse the setting.
+        if b"alerts.postmaster" in pathlib.Path(program).read_bytes():
+            self.settings = ["alerts.postmaster=false", *settings]
 
     def command(self, *words):
         return run(self.program, *words, "--data", self.directory / "data")
