@@ -32,7 +32,7 @@ use yamux::Mode;
 
 use super::*;
 use crate::{
-    link::{Link, Opener, Stream},
+    link::{self, Link, Opener, Stream},
     wire::{Answer, Client, Greeting, Report, Request},
 };
 
@@ -201,7 +201,7 @@ async fn imitate_edge(token: &EdgeToken) -> Opener {
     wire::send(&mut socket, &hello).await.unwrap();
     wire::receive::<Answer>(&mut socket).await.unwrap().unwrap();
 
-    let (link, opener) = Link::new(Mode::Server);
+    let (link, opener) = Link::new(Mode::Server, tls::protocol(socket.get_ref().1));
     tokio::spawn(link.run(socket, |mut stream| {
         tokio::spawn(async move {
             if let Ok(Request::Connect(_)) = wire::receive(&mut stream).await {
@@ -222,7 +222,7 @@ async fn imitate_home(token: &EdgeToken, key: &LinkKey) -> std::io::Result<Opene
     wire::receive::<Greeting>(&mut socket).await?;
     wire::send(&mut socket, &Answer::Ok(())).await?;
 
-    let (link, opener) = Link::new(Mode::Client);
+    let (link, opener) = Link::new(Mode::Client, tls::protocol(socket.get_ref().1));
     tokio::spawn(link.run(socket, drop));
     Ok(opener)
 }
@@ -331,6 +331,27 @@ async fn a_token_that_expires_during_the_handshake_is_refused() {
         assert_eq!(answer, Err("the token has expired".to_owned()));
     }
     assert_eq!(home.until(|_| true).await.state, EdgeState::Expired);
+}
+
+#[tokio::test]
+async fn a_link_is_paced_unless_the_edge_is_of_release_1_1_0() {
+    let key = tls::generate_key().unwrap();
+    let today = tls::acceptor(&key, tls::fingerprint(&key).unwrap()).unwrap();
+    let mut released = rustls::ServerConfig::clone(today.config());
+    released.alpn_protocols = vec![b"angarium-edge/1".to_vec()];
+
+    for (acceptor, expected) in [
+        (today, link::Protocol::Paced),
+        (Arc::new(released).into(), link::Protocol::FixedWindows),
+    ] {
+        let listener = TcpListener::bind((LOOPBACK, 0)).await.unwrap();
+        let home = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let edge = listener.accept().await.unwrap().0;
+        let (home, edge) = tokio::try_join!(tls::connect(home, &key), acceptor.accept(edge)).unwrap();
+
+        assert_eq!(tls::protocol(home.get_ref().1), expected);
+        assert_eq!(tls::protocol(edge.get_ref().1), expected);
+    }
 }
 
 #[tokio::test]

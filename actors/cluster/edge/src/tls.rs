@@ -16,8 +16,11 @@ use store::record::edge::LinkKey;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client};
 
-/// The ALPN name of the link's protocol. A change of the messages that an older program cannot ignore needs a new name.
-const PROTOCOL: &[u8] = b"angarium-edge/1";
+use crate::link::Protocol;
+
+// The ALPN names of the link's protocols. A change that an older program cannot ignore needs a new name.
+const PACED: &[u8] = b"angarium-edge/2";
+const FIXED_WINDOWS: &[u8] = b"angarium-edge/1";
 
 /// The name in all certificates. It is never looked up (RFC 6761 §6.4).
 const NAME: &str = "edge.invalid";
@@ -45,6 +48,14 @@ pub(crate) fn peer_fingerprint<D>(tls: &ConnectionCommon<D>) -> Option<Fingerpri
     Some(blake3::hash(tls.peer_certificates()?.first()?).into())
 }
 
+/// The newest protocol that both sides speak.
+pub(crate) fn protocol<D>(tls: &ConnectionCommon<D>) -> Protocol {
+    match tls.alpn_protocol() {
+        Some(PACED) => Protocol::Paced,
+        _ => Protocol::FixedWindows,
+    }
+}
+
 /// Computes the proof that the edge has the secret of a token. The proof is bound to this TLS connection, so a man in the middle
 /// cannot reuse it. RFC 8446 §7.5
 pub(crate) fn proof<D>(tls: &ConnectionCommon<D>, secret: &Secret) -> io::Result<blake3::Hash> {
@@ -64,7 +75,7 @@ pub(crate) async fn connect(socket: TcpStream, key: &LinkKey) -> io::Result<clie
         .with_custom_certificate_verifier(Arc::new(RuleVerifier::new(AnyEdge)))
         .with_client_auth_cert(vec![certificate(key)?], private_key(key)?)
         .map_err(io::Error::other)?;
-    config.alpn_protocols = vec![PROTOCOL.to_vec()];
+    config.alpn_protocols = vec![PACED.to_vec(), FIXED_WINDOWS.to_vec()];
     config.enable_sni = false;
 
     let name = ServerName::try_from(NAME).map_err(io::Error::other)?;
@@ -79,7 +90,7 @@ pub(crate) fn acceptor(key: &LinkKey, home: Fingerprint) -> io::Result<TlsAccept
         .with_client_cert_verifier(Arc::new(PinnedHome(home)))
         .with_single_cert(vec![certificate(key)?], private_key(key)?)
         .map_err(io::Error::other)?;
-    config.alpn_protocols = vec![PROTOCOL.to_vec()];
+    config.alpn_protocols = vec![PACED.to_vec(), FIXED_WINDOWS.to_vec()];
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config).into())
 }

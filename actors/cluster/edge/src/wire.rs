@@ -5,7 +5,7 @@
 //! | after the handshake | [`Greeting`] from the edge | an [`Answer`] |
 //! | a stream that the edge opens | [`Client`] | an [`Answer`], and then the bytes of the connection |
 //! | a stream that home opens | [`Request::Connect`] | the same |
-//! | the first stream that home opens | [`Request::Heartbeats`], and each [`Heartbeat`] | a [`Report`] for each |
+//! | one stream that home opens at the start | [`Request::Heartbeats`], and each [`Heartbeat`] | a [`Report`] for each |
 
 use std::{
     io,

@@ -45,7 +45,7 @@ pub(super) async fn run(args: &Args, wanted: &mut GaugeShare) -> io::Result<Infa
         .map_err(explain)?;
     wanted.set(1);
 
-    let (link, opener) = Link::new(Mode::Client);
+    let (link, opener) = Link::new(Mode::Client, tls::protocol(socket.get_ref().1));
     let room = Arc::new(Semaphore::new(MAX_CLIENTS));
     let mut clients = Tasks::nested();
     let accept = |stream| {

@@ -127,7 +127,7 @@ async fn serve_link(
     }
     tracing::info!(target: LOG, home = %peer.ip(), "home has connected");
 
-    let (link, opener) = Link::new(Mode::Server);
+    let (link, opener) = Link::new(Mode::Server, tls::protocol(socket.get_ref().1));
     let room = Arc::new(Semaphore::new(MAX_OUTGOING));
     let mut tasks = Tasks::nested();
     let accept = |stream| {
