@@ -30,13 +30,20 @@ impl State {
             tenant: self.args.tenant,
             account,
         };
+        if self.has_categories_still_off(owner) {
+            self.args.recent.note_categories_off(account);
+            return Flags::default();
+        }
+
         let directory = self.args.directory.snapshot();
+        let recent = self.args.recent.clone();
         let blob = attempt.spool.blob.id;
         let mut header = private_fields.as_bytes().to_vec();
         let read = move |store: &Store| -> Result<Category, Problem> {
             let view = store.snapshot();
             let categories = Categories::read(&view, owner)?;
             if !categories.is_on() {
+                recent.note_categories_off(account);
                 return Ok(Category::People);
             }
 
@@ -51,6 +58,18 @@ impl State {
         });
         let keyword = category.keyword().and_then(|name| Keyword::new(name).ok());
         Flags::new(SystemFlags::NONE, keyword)
+    }
+
+    /// Reads the preferences of an account that had categories off moments ago. They are still in memory, so a burst of mail for the
+    /// account does not need the thread pool for each message. A remote database always needs it, because it may not answer.
+    fn has_categories_still_off(&self, owner: ModelKey) -> bool {
+        let store = &self.args.node.store;
+        if store.is_remote() || !self.args.recent.had_categories_off(owner.account) {
+            return false;
+        }
+
+        // After an error, the read is repeated on the thread pool, where the error is reported.
+        Categories::read(&store.snapshot(), owner).is_ok_and(|categories| !categories.is_on())
     }
 }
 
