@@ -3,6 +3,8 @@
 //! A line of HTML has the marks of [`html::for_preview`](crate::html::for_preview). A phrase counts only beside a link, so that a
 //! person can still write it.
 
+use std::borrow::Cow;
+
 use crate::html::{CELL, LINK_END, LINK_START};
 
 /// The longest line that can be boilerplate, in characters and without its URLs.
@@ -47,12 +49,15 @@ pub(crate) enum Addresses {
 }
 
 /// The text of a line for a preview. `next` is the line after it.
-pub(crate) fn cleaned(line: &str, next: &str, addresses: Addresses) -> String {
+pub(crate) fn cleaned<'t>(line: &'t str, next: &str, addresses: Addresses) -> Cow<'t, str> {
+    let is_before_address = find_address(next).is_some_and(|(before, ..)| !has_words(before));
+    if !is_before_address && !has_marks(line) && find_address(line).is_none() {
+        return Cow::Borrowed(line);
+    }
     if is_menu(line) {
-        return String::new();
+        return Cow::Borrowed("");
     }
 
-    let is_before_address = find_address(next).is_some_and(|(before, ..)| !has_words(before));
     let mut text = String::new();
     for cell in line.split(CELL) {
         let unmarked = cell.replace([LINK_START, LINK_END], "");
@@ -69,7 +74,12 @@ pub(crate) fn cleaned(line: &str, next: &str, addresses: Addresses) -> String {
         };
         text.push(' ');
     }
-    text
+    Cow::Owned(text)
+}
+
+/// Whether a text has one of the control characters that mark links and table cells.
+pub(crate) fn has_marks(text: &str) -> bool {
+    memchr::memchr3(LINK_START as u8, LINK_END as u8, CELL as u8, text.as_bytes()).is_some()
 }
 
 /// Whether a word only draws a line, such as `=====`.
@@ -119,6 +129,11 @@ fn is_boilerplate(cell: &str) -> bool {
 
 /// The text before the first web address, the address without its scheme, and the text after it.
 fn find_address(text: &str) -> Option<(&str, &str, &str)> {
+    // Most lines have no address, and `contains` finds that out much faster than `match_indices`.
+    if !text.contains("://") {
+        return None;
+    }
+
     text.match_indices("http").find_map(|(at, _)| {
         let (before, from) = text.split_at(at);
         let from = from

@@ -3,6 +3,8 @@
 //!
 //! The phrases are in lower case and separated by commas, and they spell "e-mail" as "email".
 
+use std::sync::LazyLock;
+
 use crate::html::{CELL, LINK_END, LINK_START};
 
 /// Words that may stand before a warning.
@@ -45,6 +47,10 @@ pub(crate) enum Wrapping {
 
 /// The lines after the notice with which `lines` begin; `None` if they begin with something else.
 pub(crate) fn skip<'a, 't>(lines: &'a [&'t str], wrapping: Wrapping) -> Option<&'a [&'t str]> {
+    if !may_begin_notice(lines.first()?) {
+        return None;
+    }
+
     let (paragraph, rest) = first_paragraph(lines, wrapping)?;
     if is_reason(&paragraph) {
         return Some(rest);
@@ -59,6 +65,26 @@ pub(crate) fn skip<'a, 't>(lines: &'a [&'t str], wrapping: Wrapping) -> Option<&
             Some(after_advice)
         }
         _ => Some(rest),
+    }
+}
+
+/// Whether the first letters of a line leave it open that a notice begins there. For most messages they do not, which saves
+/// normalising the paragraph.
+fn may_begin_notice(line: &str) -> bool {
+    static BEGINNINGS: LazyLock<Vec<[u8; 3]>> = LazyLock::new(|| {
+        let lists = [ALARMS, LABELS, WARNINGS, REASONS];
+        let phrases = lists.into_iter().flat_map(|list| list.split(','));
+        phrases
+            .filter_map(|phrase| phrase.as_bytes().first_chunk().copied())
+            .collect()
+    });
+
+    // Normalising changes only the case of ASCII letters, but it may replace or remove other characters.
+    match from_first_word(line).as_bytes().first_chunk::<3>() {
+        Some(letters) if letters.iter().all(u8::is_ascii_alphabetic) => {
+            BEGINNINGS.contains(&letters.map(|letter| letter.to_ascii_lowercase()))
+        }
+        _ => true,
     }
 }
 
@@ -111,4 +137,31 @@ fn begins_with_any(text: &str, phrases: &str) -> bool {
 
 fn from_first_word(text: &str) -> &str {
     text.trim_start_matches(|it: char| !it.is_alphanumeric())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_look_at_the_first_letters_misses_no_phrase() {
+        for phrase in [LABELS, WARNINGS, REASONS]
+            .into_iter()
+            .flat_map(|list| list.split(','))
+        {
+            let spellings = [
+                phrase.to_owned(),
+                format!("** {}", phrase.replace("email", "E-Mail")),
+                format!("[{LINK_START}{}{LINK_END}]", phrase.to_ascii_uppercase()),
+            ];
+            for line in spellings {
+                assert!(skip(&[line.as_str()], Wrapping::None).is_some(), "{line}");
+            }
+        }
+        for alarm in ALARMS.split(',') {
+            let line = format!("{alarm}: External");
+            assert!(skip(&[line.as_str()], Wrapping::None).is_some(), "{line}");
+        }
+        assert!(!may_begin_notice("Hello Ann,"));
+    }
 }

@@ -1,5 +1,7 @@
 //! The first words of a message, without what it quotes and without boilerplate. RFC 8970
 
+use std::borrow::Cow;
+
 use message::{Structure, structure::MimePart};
 
 use crate::{
@@ -84,16 +86,17 @@ fn own_words(part: &MimePart, text: &str, stand_in: StandIn) -> String {
         StandIn::QuotesAndNotices => (HiddenText::Removed, Addresses::Kept, Quotes::Kept),
     };
     let (text, wrapping) = if part.media.sub() == "html" || html::is_document(text) {
-        (html::for_preview(text, hidden_text, quotes), Wrapping::None)
+        let marked = html::for_preview(text, hidden_text, quotes);
+        (Cow::Owned(marked), Wrapping::None)
+    } else if boilerplate::has_marks(text) {
+        let unmarked = text.replace([html::LINK_START, html::LINK_END, html::CELL], " ");
+        (Cow::Owned(unmarked), Wrapping::BySender)
     } else {
-        (
-            text.replace([html::LINK_START, html::LINK_END, html::CELL], " "),
-            Wrapping::BySender,
-        )
+        (Cow::Borrowed(text), Wrapping::BySender)
     };
     let lines = own_lines(&text, quotes);
 
-    let mut preview = String::new();
+    let mut preview = String::with_capacity(2 * PREVIEW_CHARACTERS);
     let mut previous = String::new();
     let mut rest = lines.as_slice();
     while let Some((line, following)) = rest.split_first() {
@@ -124,7 +127,7 @@ fn own_words(part: &MimePart, text: &str, stand_in: StandIn) -> String {
             break;
         }
     }
-    words([preview.as_str()], PREVIEW_CHARACTERS)
+    cut_to_length(&preview).to_owned()
 }
 
 /// Puts the plain text of an alternative after its HTML, which mail programs show. The plain text of a newsletter is often a stub.
@@ -207,6 +210,13 @@ fn words<'t>(lines: impl IntoIterator<Item = &'t str>, limit: usize) -> String {
         .take(limit)
         .collect();
     text.trim_end().to_owned()
+}
+
+/// The first [`PREVIEW_CHARACTERS`] of a text, without white space at their end.
+fn cut_to_length(text: &str) -> &str {
+    let excess = text.char_indices().nth(PREVIEW_CHARACTERS);
+    let end = excess.map_or(text.len(), |(position, _)| position);
+    text.split_at(end).0.trim_end()
 }
 
 fn own_lines(text: &str, quotes: Quotes) -> Vec<&str> {
