@@ -35,11 +35,12 @@ impl SmtpReply {
     }
 
     /// The reply to EHLO, which has no enhanced codes. RFC 2034 §4
-    pub(crate) fn new_ehlo_reply(lines: &[String]) -> Self {
-        let mut reply = String::new();
+    pub(crate) fn new_ehlo_reply(lines: &[&str]) -> Self {
+        let bytes = lines.iter().map(|line| line.len() + "250-\r\n".len()).sum();
+        let mut reply = String::with_capacity(bytes);
         for (number, line) in lines.iter().enumerate() {
-            let separator = if number + 1 == lines.len() { ' ' } else { '-' };
-            reply.push_str(&format!("250{separator}{line}\r\n"));
+            let code = if number + 1 == lines.len() { "250 " } else { "250-" };
+            reply.extend([code, line, "\r\n"]);
         }
         Self(reply.into())
     }

@@ -177,7 +177,7 @@ impl<R> SmtpServer<R> {
                 return self.refuse(table::LHLO_FIRST);
             }
             Greeting::Helo => self.send(&SmtpReply::new("250", &self.settings.hostname)),
-            Greeting::Ehlo | Greeting::Lhlo => self.send(&SmtpReply::new_ehlo_reply(&self.extensions())),
+            Greeting::Ehlo | Greeting::Lhlo => self.send(&self.ehlo_reply()),
         }
 
         self.end_transaction();
@@ -187,10 +187,12 @@ impl<R> SmtpServer<R> {
         });
     }
 
-    /// The lines of the reply to EHLO: the host name, and then each extension that this client may use.
-    fn extensions(&self) -> Vec<String> {
+    /// The reply to EHLO: the host name, and then each extension that this client may use.
+    fn ehlo_reply(&self) -> SmtpReply {
         let settings = &self.settings;
+        let size = format!("SIZE {}", settings.max_message_size);
         let mechanisms = settings.mechanisms.names(self.security);
+        let auth = (!mechanisms.is_empty()).then(|| format!("AUTH {mechanisms}"));
         let future_release = settings.future_release.as_ref().map(|limits| {
             let interval = limits.max_interval.as_secs();
             let until = limits.max_until.rfc3339();
@@ -201,26 +203,26 @@ impl<R> SmtpServer<R> {
             settings.max_transactions, settings.max_recipients
         );
 
-        let offered = |is_offered: bool, line: &str| is_offered.then(|| line.to_owned());
+        let offers_verp = settings.mode == Mode::Submission && self.login.is_some();
         let lines = [
-            Some(settings.hostname.clone()),
-            offered(true, "PIPELINING"),
-            Some(format!("SIZE {}", settings.max_message_size)),
-            offered(true, "8BITMIME"),
-            offered(settings.starttls && !self.has_tls(), "STARTTLS"),
-            offered(!mechanisms.is_empty(), &format!("AUTH {mechanisms}")),
-            offered(true, "CHUNKING"),
-            offered(self.allows_xclient(), Xclient::EHLO_LINE),
-            offered(settings.binary_mime, "BINARYMIME"),
-            offered(settings.utf8, "SMTPUTF8"),
-            offered(settings.dsn, "DSN"),
-            offered(settings.mode == Mode::Submission && self.login.is_some(), "XVERP"),
-            future_release,
-            offered(settings.require_tls && self.has_tls(), "REQUIRETLS"),
-            Some(limits),
-            offered(true, "ENHANCEDSTATUSCODES"),
+            Some(settings.hostname.as_str()),
+            Some("PIPELINING"),
+            Some(size.as_str()),
+            Some("8BITMIME"),
+            (settings.starttls && !self.has_tls()).then_some("STARTTLS"),
+            auth.as_deref(),
+            Some("CHUNKING"),
+            self.allows_xclient().then_some(Xclient::EHLO_LINE),
+            settings.binary_mime.then_some("BINARYMIME"),
+            settings.utf8.then_some("SMTPUTF8"),
+            settings.dsn.then_some("DSN"),
+            offers_verp.then_some("XVERP"),
+            future_release.as_deref(),
+            (settings.require_tls && self.has_tls()).then_some("REQUIRETLS"),
+            Some(limits.as_str()),
+            Some("ENHANCEDSTATUSCODES"),
         ];
-        lines.into_iter().flatten().collect()
+        SmtpReply::new_ehlo_reply(&Vec::from_iter(lines.into_iter().flatten()))
     }
 
     /// XCLIENT is allowed only once in a session, because afterwards the proxy may pass on commands of its untrusted client.
