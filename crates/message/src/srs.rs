@@ -124,6 +124,15 @@ impl SenderRewriter {
     }
 }
 
+/// Whether a local part begins like a rewritten return path. For any other, [`SenderRewriter::restore`] gives
+/// [`RewriteError::Ordinary`].
+#[doc(hidden)]
+pub fn has_tag(local: &LocalPart) -> bool {
+    [ONCE, AGAIN]
+        .iter()
+        .any(|tag| strip_tag(tag, local.as_str()).is_some())
+}
+
 /// Strips the prefix `tag` (SRS0 or SRS1) from a local part. The result begins with the separator that the forwarder chose: `=`, `+` or
 /// `-`.
 fn strip_tag<'a>(tag: &str, local: &'a str) -> Option<&'a str> {

@@ -5,7 +5,7 @@
 use message::{
     address::{Domain, DomainName, EmailAddress, LocalPart, ReversePath},
     id::{MessageId, TenantId},
-    srs::{RewriteError, SenderRewriter},
+    srs::{self, RewriteError, SenderRewriter},
     time::Timestamp,
 };
 use operation_schema::Problem;
@@ -89,6 +89,11 @@ impl DirectorySnapshot {
         node: &Node,
         return_path: &EmailAddress,
     ) -> Result<Result<(TenantId, EmailAddress), RewriteError>, Problem> {
+        // Every recipient passes here, and making the rewriter takes two rounds of SHA-256.
+        if !srs::has_tag(return_path.local()) {
+            return Ok(Err(RewriteError::Ordinary));
+        }
+
         let domain = return_path
             .domain()
             .name()
