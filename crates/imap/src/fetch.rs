@@ -85,19 +85,20 @@ impl FetchReplies {
         }
 
         loop {
-            let batch: Vec<&MessageRow> = rows.by_ref().take(SUMMARIES_PER_BATCH).collect();
-            let uids: Vec<u32> = batch
-                .iter()
-                .filter(|_| needs_summaries)
-                .map(|row| row.uid)
-                .collect();
+            let mut batch: Vec<&MessageRow> = Vec::with_capacity(SUMMARIES_PER_BATCH);
+            batch.extend(rows.by_ref().take(SUMMARIES_PER_BATCH));
 
             // Read the stored summaries (ENVELOPE, BODYSTRUCTURE and main header fields) of the whole batch at once. If that fails,
             // each message reads its own summary later, and reports its own error.
-            let mut summaries = backend
-                .summaries(self.mailbox, &uids)
-                .unwrap_or_default()
-                .into_iter();
+            let mut summaries = Vec::new().into_iter();
+            if needs_summaries {
+                let uids = Vec::from_iter(batch.iter().map(|row| row.uid));
+                summaries = backend
+                    .summaries(self.mailbox, &uids)
+                    .unwrap_or_default()
+                    .into_iter();
+            }
+
             let start = out.len();
             for row in &batch {
                 if out.len() >= MAX_OUTPUT_BYTES_PER_TURN || octets_read >= MAX_READ_BYTES_PER_TURN {
