@@ -48,7 +48,7 @@ use store::record::{
 
 use self::{
     access_index::AccessIndex,
-    index::{Indexes, VisitCountingMap},
+    index::{AccountTable, AddressEntry, AddressTable, Indexes},
     policy::PolicyIndex,
 };
 pub use self::{
@@ -68,8 +68,8 @@ pub struct DirectorySnapshot {
     tenants: Arc<Tenants>,
     domains: HashTrieMapSync<DomainName, DirectoryDomain>,
     /// The account, alias or mailing list that owns each address, keyed by normalised address.
-    addresses: VisitCountingMap<String, AddressOwner>,
-    accounts: VisitCountingMap<AccountId, DirectoryAccount>,
+    addresses: AddressTable,
+    accounts: AccountTable,
     /// The direct members of each group.
     members: HashTrieMapSync<AccountId, HashTrieSetSync<AccountId>>,
     /// For each tenant, the group that owns its public folders.
@@ -152,17 +152,18 @@ pub(crate) struct DirectoryDomain {
     keys: DkimKeyCache,
 }
 
+/// What the snapshot keeps of an account. Every node has one for each account, so a field that few accounts need belongs in a box.
 #[derive(Clone)]
 struct DirectoryAccount {
     tenant: TenantId,
     address: EmailAddress,
+    /// The normalised form of `address`, with the account's id.
+    entry: Arc<AddressEntry>,
     credentials: Arc<Credentials>,
     /// The fingerprint of the password hash in `credentials`. It is cached, because a connection compares it before each command.
     password_fingerprint: Option<Fingerprint>,
-    /// The normalised addresses that the account may send as. The first is the account's own address.
-    addresses: Vec<String>,
-    /// The domains in which the account may send as any address.
-    domains: Vec<DomainName>,
+    /// `None` if the account was not granted any right to send as another address.
+    identities: Option<Box<Identities>>,
     /// `None` if the record of the account's INBOX is missing or cannot be read.
     inbox: Option<MailboxId>,
     suspended: Option<Suspension>,
@@ -170,9 +171,38 @@ struct DirectoryAccount {
     has_scripts: bool,
     /// Whether the account has a storage quota of its own.
     is_limited: bool,
+    /// All accounts that have the default profile share one copy of it.
     profile: Arc<Profile>,
     /// A random number that changes whenever the account's records are read again from the store.
     revision: u64,
+}
+
+/// The addresses that an account may send as, besides its own.
+#[derive(Clone, Default)]
+struct Identities {
+    /// Single addresses, normalised.
+    addresses: Vec<String>,
+    /// The domains in which the account may send as any address.
+    domains: Vec<DomainName>,
+}
+
+impl DirectoryAccount {
+    fn identity_addresses(&self) -> &[String] {
+        self.identities
+            .as_ref()
+            .map_or(&[], |identities| &identities.addresses)
+    }
+
+    fn identity_domains(&self) -> &[DomainName] {
+        self.identities
+            .as_ref()
+            .map_or(&[], |identities| &identities.domains)
+    }
+
+    /// Whether a normalised address is the account's own, or one of the single addresses that the account may send as.
+    fn has_sender_address(&self, key: &str) -> bool {
+        *self.entry.key == *key || self.identity_addresses().iter().any(|identity| identity == key)
+    }
 }
 
 /// The passwords of an account.
@@ -353,7 +383,7 @@ impl DirectorySnapshot {
     pub(crate) fn identities(&self) -> impl Iterator<Item = (AccountId, &str)> {
         self.accounts
             .iter()
-            .flat_map(|(id, account)| account.addresses.iter().skip(1).map(|key| (*id, key.as_str())))
+            .flat_map(|(id, account)| account.identity_addresses().iter().map(|key| (*id, key.as_str())))
     }
 
     /// The profile of an account: its full name, its groups, and the LDAP or SCIM source that it comes from.
@@ -368,7 +398,7 @@ impl DirectorySnapshot {
 
     /// The ids of the accounts and groups of all tenants, in no particular order.
     pub fn account_ids(&self) -> impl Iterator<Item = AccountId> {
-        self.accounts.keys().copied()
+        self.accounts.iter().map(|(id, _)| *id)
     }
 
     /// The ids of the accounts and groups of a tenant, sorted by address.
@@ -431,9 +461,9 @@ impl DirectorySnapshot {
         let in_main_domain = self.in_main_domain(&meant).filter(|_| found.is_none());
         for spelling in [address, &meant].into_iter().chain(&in_main_domain) {
             let has_domain = account
-                .domains
+                .identity_domains()
                 .contains(spelling.domain().name().unwrap_or(domain));
-            if has_domain || account.addresses.contains(&spelling.lookup_key()) {
+            if has_domain || account.has_sender_address(&spelling.lookup_key()) {
                 return true;
             }
         }
@@ -518,7 +548,7 @@ impl DirectorySnapshot {
 
     /// The number of accounts and groups of all tenants.
     pub fn accounts(&self) -> usize {
-        self.accounts.size()
+        self.accounts.len()
     }
 }
 

@@ -3,8 +3,10 @@
 //! A change removes the index entries of the old record and adds those of the new record. Records may arrive in any order, and no
 //! index is built lazily.
 
+mod account_table;
 mod accounts;
 mod address_list;
+mod address_table;
 mod addresses;
 mod credentials;
 mod references;
@@ -19,11 +21,16 @@ use std::{
 use message::{AccountId, TenantId};
 use rpds::HashTrieMapSync;
 
+pub(super) use self::account_table::AccountTable;
 pub use self::accounts::{AccountSet, FactorCounts};
 use self::{
     address_list::AddressList, credentials::CredentialSet, references::ReverseIndex, visits::VisitCounter,
 };
-pub(crate) use self::{addresses::AddressKind, sorted_set::SortedSet, visits::VisitCountingMap};
+pub(crate) use self::{
+    address_table::{AddressEntry, AddressTable},
+    addresses::AddressKind,
+    sorted_set::SortedSet,
+};
 use super::DirectorySnapshot;
 
 /// Whether index entries are added or removed. One function does both for each kind of record, so that the two cannot disagree.

@@ -1,6 +1,9 @@
 //! Fills a snapshot from the store, and updates it after changes.
 
-use std::{sync::Arc, thread};
+use std::{
+    sync::{Arc, LazyLock},
+    thread,
+};
 
 use auth::{PasswordHash, ScramVerifier};
 use config::{Config, RouteKind};
@@ -28,11 +31,16 @@ use store::{
 
 use super::{
     AccessIndex, Credentials, DirectoryAccount, DirectoryDomain, DirectorySnapshot, DirectoryTenant,
-    DkimKeyCache, account_reader::AccountReader, index::IndexEdit,
+    DkimKeyCache, Identities,
+    account_reader::AccountReader,
+    index::{AddressEntry, IndexEdit},
 };
 
 /// How many changes have their records preloaded from the store in one batch.
 const CHANGES_PER_BATCH: usize = 2048;
+
+/// The profile of all accounts that have no name, no group and no origin. An empty profile is larger than the rest of an account.
+static DEFAULT_PROFILE: LazyLock<Arc<Profile>> = LazyLock::new(Arc::default);
 
 impl DirectorySnapshot {
     /// Reads the whole directory from the store. Unreadable records are logged, counted and skipped. Does blocking I/O.
@@ -67,8 +75,7 @@ impl DirectorySnapshot {
     ) {
         for (id, account) in accounts {
             // The address record of the account may be unreadable. Add the address anyway, so that the account can be found.
-            let address = account.address.lookup_key();
-            if !self.addresses.contains_key(&address) {
+            if !self.addresses.contains_key(&account.entry.key) {
                 self.put_address(account.tenant, &account.address, AddressOwner::Account(id));
             }
             self.insert_account(id, account);
@@ -250,8 +257,14 @@ impl DirectorySnapshot {
         self.index_catch_all(IndexEdit::Add, &name);
     }
 
-    pub(super) fn insert_account(&mut self, id: AccountId, account: DirectoryAccount) {
+    pub(super) fn insert_account(&mut self, id: AccountId, mut account: DirectoryAccount) {
         self.remove_account(id);
+        if let Some(entry) = self.addresses.entry(&account.entry.key)
+            && entry.account() == Some(id)
+        {
+            account.entry = Arc::clone(entry);
+        }
+
         if let Some(verifier) = &account.credentials.scram {
             *self
                 .accounts_by_iterations
@@ -261,7 +274,7 @@ impl DirectorySnapshot {
         self.imported_hashes += usize::from(account.has_imported_hash());
         self.ldap_passwords += usize::from(account.has_ldap_password());
         self.index_profile(account.tenant, id, &account.profile);
-        self.accounts.insert_mut(id, account);
+        self.accounts.insert(id, account);
         self.index_account(IndexEdit::Add, id);
     }
 
@@ -278,7 +291,7 @@ impl DirectorySnapshot {
         self.ldap_passwords -= usize::from(account.has_ldap_password());
         self.unindex_profile(account.tenant, id, &account.profile);
         self.index_account(IndexEdit::Remove, id);
-        self.accounts.remove_mut(&id);
+        self.accounts.remove(id);
     }
 }
 
@@ -321,16 +334,23 @@ impl DirectoryAccount {
             tracing::error!(target: "angarium::directory", account = %id, why = %error, "cannot read the name and the groups of the account");
             Profile::default()
         });
+        let profile = if profile == **DEFAULT_PROFILE {
+            Arc::clone(&DEFAULT_PROFILE)
+        } else {
+            Arc::new(profile)
+        };
+
         Self {
-            profile: Arc::new(profile),
+            profile,
             // If the scripts cannot be read, assume that there are some, so that the delivery reads them and reports the error.
             has_scripts: has_scripts(view, tenant, id).unwrap_or(true),
-            ..Self::new(tenant, account, inbox, is_limited)
+            ..Self::new(tenant, id, account, inbox, is_limited)
         }
     }
 
     pub(super) fn new(
         tenant: TenantId,
+        id: AccountId,
         account: Account,
         inbox: Option<MailboxId>,
         is_limited: bool,
@@ -346,26 +366,27 @@ impl DirectoryAccount {
         let password_hash = credentials.password.as_ref();
         let password_fingerprint = password_hash.map(|hash| Fingerprint::of(hash.to_phc().as_bytes()));
 
-        let mut addresses = vec![account.address.lookup_key()];
-        let mut domains = Vec::new();
+        let mut identities: Option<Box<Identities>> = None;
         for identity in account.identities {
+            let granted = identities.get_or_insert_default();
             match identity {
-                Identity::Address(address) => addresses.push(address.lookup_key()),
-                Identity::Domain(domain) => domains.push(domain),
+                Identity::Address(address) => granted.addresses.push(address.lookup_key()),
+                Identity::Domain(domain) => granted.domains.push(domain),
             }
         }
+
         Self {
             tenant,
+            entry: AddressEntry::new(account.address.lookup_key(), AddressOwner::Account(id)),
             address: account.address,
             credentials: Arc::new(credentials),
             password_fingerprint,
-            addresses,
-            domains,
+            identities,
             inbox,
             suspended: account.suspended,
             has_scripts: false,
             is_limited,
-            profile: Arc::default(),
+            profile: Arc::clone(&DEFAULT_PROFILE),
             revision: rand::random(),
         }
     }

@@ -91,7 +91,7 @@ impl DirectorySnapshot {
     /// Only the tenant of the address is considered.
     pub(crate) fn aliases_and_groups_leading_to(&self, address: &EmailAddress) -> Vec<&str> {
         let candidates = self.candidate_aliases_and_groups(address).into_iter();
-        let keys = candidates.filter(|key| match self.addresses.get(*key) {
+        let keys = candidates.filter(|key| match self.addresses.get(key) {
             Some(AddressOwner::Alias(targets)) => {
                 targets.iter().any(|target| self.is_variant_of(target, address))
             }

@@ -40,7 +40,10 @@ impl DirectorySnapshot {
     }
 
     pub(super) fn adjust_name_count(&mut self, tenant: TenantId, profile: &Profile, change: i32) {
-        let Some(shape) = hash_full_name(&profile.name).filter(|_| profile.group.is_none()) else {
+        if profile.name.is_empty() || profile.group.is_some() {
+            return;
+        }
+        let Some(shape) = hash_full_name(&profile.name) else {
             return;
         };
 

@@ -44,12 +44,12 @@ impl DirectorySnapshot {
         else {
             return false;
         };
-        if account.domains.is_empty() || self.ownership(user, address) != Ownership::Foreign {
+        if account.identity_domains().is_empty() || self.ownership(user, address) != Ownership::Foreign {
             return true;
         }
 
         match self.owner(address) {
-            Some((owned, _)) if account.addresses.contains(&owned.lookup_key()) => true,
+            Some((owned, _)) if account.has_sender_address(&owned.lookup_key()) => true,
             Some((_, AddressOwner::Account(group))) => self.may_send_as_group(user, *group),
             _ => false,
         }

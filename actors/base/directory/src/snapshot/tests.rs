@@ -1,5 +1,8 @@
 use message::{address::ReversePath, id::Id, srs::RewriteError, time::Timestamp};
-use store::record::directory::{Account, Identity};
+use store::{
+    apply::Change,
+    record::directory::{Account, Identity},
+};
 
 use super::{resolve::MAX_ROUTES_PER_ADDRESS, *};
 
@@ -77,7 +80,7 @@ fn snapshot() -> DirectorySnapshot {
     ];
     let known = |number| {
         let inbox = MailboxId::new(Id::from_bytes([number; 16]));
-        let known = DirectoryAccount::new(TENANT, row(number), Some(inbox), false);
+        let known = DirectoryAccount::new(TENANT, account(number), row(number), Some(inbox), false);
         (account(number), known)
     };
     let domains = [
@@ -310,9 +313,7 @@ fn an_alias_for_too_many_addresses_is_refused() {
     let mut snapshot = snapshot();
     let targets = (0..=MAX_ROUTES_PER_ADDRESS).map(|_| address("alice@example.org"));
     let owner = AddressOwner::Alias(targets.collect());
-    snapshot
-        .addresses
-        .insert_mut("many@example.org".to_owned(), owner);
+    snapshot.addresses.insert("many@example.org".to_owned(), owner);
     assert_eq!(
         snapshot.resolve(&address("many@example.org")),
         Resolution::AliasLoop
@@ -414,7 +415,8 @@ fn the_reverse_index_finds_the_aliases_that_resolving_all_of_them_finds() {
 
         for id in [account(1), account(2)] {
             let mut expected = Vec::new();
-            for (key, owner) in &snapshot.addresses {
+            for key in snapshot.addresses.keys() {
+                let owner = snapshot.addresses.get(key).unwrap();
                 if matches!(owner, AddressOwner::Alias(_)) && snapshot.local_user(&address(key)) == Some(id) {
                     expected.push(address(key));
                 }
@@ -441,4 +443,33 @@ fn the_digest_of_accounts_depends_only_on_what_colleagues_see() {
     assert_ne!(snapshot.accounts_digest(TENANT), before);
     snapshot.insert_account(account(1), original);
     assert_eq!(snapshot.accounts_digest(TENANT), before);
+}
+
+#[tokio::test]
+async fn an_account_shares_its_address_and_its_empty_profile() {
+    let fixture = fixture::Fixture::new().await;
+    let view = fixture.store.snapshot();
+    let mut snapshot = DirectorySnapshot::read(&view, &fixture.config);
+    let id = snapshot.account(fixture::LOGIN).unwrap();
+    let tenant = snapshot.tenant(id).unwrap();
+    let profile = Arc::clone(&snapshot.accounts.get(&id).unwrap().profile);
+
+    let changes = [
+        Change::Account(tenant, id),
+        Change::Address(tenant, address(fixture::LOGIN)),
+    ];
+    snapshot.update(&view, &changes);
+
+    let known = snapshot.accounts.get(&id).unwrap();
+    assert!(Arc::ptr_eq(
+        &known.entry,
+        snapshot.addresses.entry(fixture::LOGIN).unwrap()
+    ));
+    assert!(Arc::ptr_eq(&known.profile, &profile));
+}
+
+/// With the two counters of its `Arc`, an account of this size fills the allocator's size class of 160 bytes. The next has 192.
+#[test]
+fn an_account_fits_its_size_class() {
+    assert!(size_of::<DirectoryAccount>() <= 144);
 }

@@ -3,7 +3,7 @@
 use message::{AccountId, TenantId, Timestamp};
 use store::record::people::Origin;
 
-use super::{IndexEdit, TenantIndex, hash};
+use super::{AddressEntry, IndexEdit, TenantIndex, hash};
 use crate::snapshot::{DirectoryAccount, DirectorySnapshot};
 
 /// The `Origin::source` of accounts that SCIM has added. The source of accounts that SCIM has deleted has this text as a prefix.
@@ -40,9 +40,9 @@ impl TenantIndex {
         let name = &account.profile.name;
         let is_group = account.profile.group.is_some();
 
-        self.accounts.edit(edit, &account.address, Some(id), name);
+        self.accounts.edit(edit, &account.entry, &account.address, name);
         if is_group {
-            self.groups.edit(edit, &account.address, Some(id), name);
+            self.groups.edit(edit, &account.entry, &account.address, name);
         } else if !account
             .suspended
             .is_some_and(|suspension| suspension.refuses_mail)
@@ -124,7 +124,10 @@ impl DirectorySnapshot {
     /// The accounts and groups of a tenant, sorted by address, skipping the first `position` entries.
     pub fn accounts_from(&self, tenant: TenantId, position: usize) -> impl Iterator<Item = AccountId> {
         let entries = self.index.tenant(tenant).accounts.entries.iter_from(position);
-        self.index.visits.count(entries).filter_map(|entry| entry.account)
+        self.index
+            .visits
+            .count(entries)
+            .filter_map(|(entry, _)| entry.account())
     }
 
     /// The position of an account in [`Self::accounts_from`], if the tenant has that account.
@@ -133,9 +136,8 @@ impl DirectorySnapshot {
             .accounts
             .get(&id)
             .filter(|account| account.tenant == tenant)?;
-        let key = account.address.lookup_key();
         let entries = &self.index.tenant(tenant).accounts.entries;
-        Some(entries.partition_point(|entry| *entry.key < *key))
+        Some(entries.partition_point(|(entry, _)| entry.key < account.entry.key))
     }
 
     /// Candidates for a search: the accounts and groups of a tenant that *may* have all `texts` in their name or address. They are
@@ -150,13 +152,16 @@ impl DirectorySnapshot {
         let accounts = &self.index.tenant(tenant).accounts;
         accounts
             .search(texts, after, &self.index.visits)
-            .filter_map(|entry| entry.account)
+            .filter_map(AddressEntry::account)
     }
 
     /// The groups of a tenant, sorted by address.
     pub fn groups(&self, tenant: TenantId) -> impl Iterator<Item = AccountId> {
         let entries = self.index.tenant(tenant).groups.entries.iter_from(0);
-        self.index.visits.count(entries).filter_map(|entry| entry.account)
+        self.index
+            .visits
+            .count(entries)
+            .filter_map(|(entry, _)| entry.account())
     }
 
     /// A digest of the ids, addresses and names of a tenant's accounts and groups, which is the same on all nodes.

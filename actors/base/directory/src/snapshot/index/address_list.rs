@@ -5,9 +5,9 @@
 
 use std::{iter, sync::Arc, vec};
 
-use message::{AccountId, EmailAddress};
+use message::EmailAddress;
 
-use super::{IndexEdit, SortedSet, VisitCounter, hash};
+use super::{AddressEntry, IndexEdit, SortedSet, VisitCounter, hash};
 
 /// How many leading bytes of each suffix are indexed. Eight bytes fit into a `u64`.
 const INDEXED_SUFFIX_BYTES: usize = 8;
@@ -17,50 +17,44 @@ const MAX_LOOKUPS_PER_SEARCH: usize = 16;
 /// this many index entries (postings) for each scanned address, so that both methods get about equal time.
 const POSTINGS_PER_SCANNED_ADDRESS: usize = 16;
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Entry {
-    pub(super) key: Box<str>,
-    /// The account that has the address. `None` for an alias or a mailing list.
-    pub(super) account: Option<AccountId>,
-}
-
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Posting {
-    /// The hash of the entry's normalised address. Comparing hashes first saves most comparisons from dereferencing `entry`.
-    key_hash: u64,
-    entry: Arc<Entry>,
-}
+/// The number by which the inverted index refers to an entry of the list. Numbers ascend, so the postings of a common word grow at
+/// their end. And a leaf of numbers is copied as plain bytes, whereas a leaf of pointers would touch each entry to count the reference.
+type EntryNumber = u64;
 
 #[derive(Clone, Default)]
 pub(super) struct AddressList {
-    pub(super) entries: SortedSet<Arc<Entry>>,
+    pub(super) entries: SortedSet<(Arc<AddressEntry>, EntryNumber)>,
+    by_number: SortedSet<(EntryNumber, Arc<AddressEntry>)>,
+    last_number: EntryNumber,
     /// The inverted index: pairs of the hash of a word and an entry that contains the word.
-    postings: SortedSet<(u64, Posting)>,
+    postings: SortedSet<(u64, EntryNumber)>,
     /// The first bytes of each suffix of each word, with the hash of the word.
     suffixes: SortedSet<(u64, u64)>,
 }
 
 impl AddressList {
+    /// Adds or removes an entry. `address` is the entry's address as it is written, and `name` is the name of its owner.
     pub(super) fn edit(
         &mut self,
         edit: IndexEdit,
+        entry: &Arc<AddressEntry>,
         address: &EmailAddress,
-        account: Option<AccountId>,
         name: &str,
     ) {
-        let key = address.lookup_key();
-        let posting = Posting {
-            key_hash: hash(&key),
-            entry: Arc::new(Entry {
-                key: key.into(),
-                account,
-            }),
+        let number = match self.entries.find(|(other, _)| other.cmp(entry)) {
+            Some((_, number)) => *number,
+            None if edit == IndexEdit::Remove => return,
+            None => {
+                self.last_number += 1;
+                self.last_number
+            }
         };
-        self.entries.edit(edit, Arc::clone(&posting.entry));
+        self.entries.edit(edit, (Arc::clone(entry), number));
+        self.by_number.edit(edit, (number, Arc::clone(entry)));
 
         for word in indexed_words(address, name) {
             let word_hash = hash(&word);
-            self.postings.edit(edit, (word_hash, posting.clone()));
+            self.postings.edit(edit, (word_hash, number));
             if edit == IndexEdit::Add || self.postings.values_of(word_hash).next().is_none() {
                 self.edit_suffixes(edit, &word, word_hash);
             }
@@ -89,49 +83,64 @@ impl AddressList {
     ) -> Search<'a> {
         let mut lookups = Vec::new();
         for part in substrings_to_look_up(texts).iter().take(MAX_LOOKUPS_PER_SEARCH) {
-            let entries =
+            let numbers =
                 self.with_suffix_between(pack_first_bytes(part, 0), pack_first_bytes(part, u8::MAX));
             lookups.push(Lookup {
-                unread: Box::new(visits.count(entries)),
+                unread: Box::new(visits.count(numbers)),
                 found: Vec::new(),
             });
         }
 
-        let first = self.entries.partition_point(|entry| *entry.key <= *after);
-        let scan = self.entries.iter_from(first).map(|entry| &**entry);
+        let first = self.entries.partition_point(|(entry, _)| *entry.key <= *after);
+        let scan = self.entries.iter_from(first).map(|(entry, _)| &**entry);
         Search::Scanning {
+            list: self,
             scan: Box::new(visits.count(scan)),
             lookups,
         }
     }
 
-    fn with_suffix_between(&self, lowest: u64, highest: u64) -> impl Iterator<Item = &Entry> {
+    fn with_suffix_between(&self, lowest: u64, highest: u64) -> impl Iterator<Item = EntryNumber> {
         let first = self.suffixes.partition_point(|(suffix, _)| *suffix < lowest);
         self.suffixes
             .iter_from(first)
             .take_while(move |(suffix, _)| *suffix <= highest)
             .flat_map(move |(_, word_hash)| self.postings.values_of(*word_hash))
-            .map(|posting| &*posting.entry)
+            .copied()
+    }
+
+    /// The entries that have these numbers, each once, and sorted by address.
+    fn sorted_entries(&self, mut numbers: Vec<EntryNumber>) -> Vec<&AddressEntry> {
+        numbers.sort_unstable();
+        numbers.dedup();
+
+        let mut entries = Vec::new();
+        for number in numbers {
+            if let Some((_, entry)) = self.by_number.find(|(other, _)| other.cmp(&number)) {
+                entries.push(&**entry);
+            }
+        }
+        entries.sort_unstable();
+        entries
     }
 }
-
-type Entries<'a> = Box<dyn Iterator<Item = &'a Entry> + Send + 'a>;
 
 /// An iterator over search results. Scanning the address list is fastest for a search text with many matches, and the index is
 /// fastest for a text with few. The number of matches is not known in advance, so the iterator does both in alternation until an
 /// index lookup is complete.
 pub(super) enum Search<'a> {
     Scanning {
-        scan: Entries<'a>,
+        list: &'a AddressList,
+        scan: Box<dyn Iterator<Item = &'a AddressEntry> + Send + 'a>,
         lookups: Vec<Lookup<'a>>,
     },
-    LookedUp(vec::IntoIter<&'a Entry>),
+    LookedUp(vec::IntoIter<&'a AddressEntry>),
 }
 
 /// An index lookup in progress. It collects the entries that contain one part of a search text, unsorted.
 pub(super) struct Lookup<'a> {
-    unread: Entries<'a>,
-    found: Vec<&'a Entry>,
+    unread: Box<dyn Iterator<Item = EntryNumber> + Send + 'a>,
+    found: Vec<EntryNumber>,
 }
 
 impl Lookup<'_> {
@@ -145,21 +154,19 @@ impl Lookup<'_> {
 }
 
 impl<'a> Iterator for Search<'a> {
-    type Item = &'a Entry;
+    type Item = &'a AddressEntry;
 
-    fn next(&mut self) -> Option<&'a Entry> {
+    fn next(&mut self) -> Option<&'a AddressEntry> {
         match self {
             Self::LookedUp(entries) => entries.next(),
-            Self::Scanning { scan, lookups } => {
+            Self::Scanning { list, scan, lookups } => {
                 let next = scan.next()?;
                 let Some(complete) = lookups.iter_mut().position(Lookup::advance) else {
                     return Some(next);
                 };
 
-                let mut rest = lookups.swap_remove(complete).found;
+                let mut rest = list.sorted_entries(lookups.swap_remove(complete).found);
                 rest.retain(|entry| *entry >= next);
-                rest.sort_unstable();
-                rest.dedup();
                 *self = Self::LookedUp(rest.into_iter());
                 self.next()
             }
@@ -239,6 +246,8 @@ fn pack_first_bytes(text: &str, padding: u8) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use store::record::directory::AddressOwner;
+
     use super::*;
 
     const PEOPLE: [(&str, &str); 5] = [
@@ -249,13 +258,18 @@ mod tests {
         ("z@example.org", "Οδυσσέας Константинопольский"),
     ];
 
+    fn edit_one(list: &mut AddressList, edit: IndexEdit, address: &str, name: &str) {
+        let address = EmailAddress::parse_utf8(address).unwrap();
+        let entry = AddressEntry::new(address.lookup_key(), AddressOwner::Alias(Vec::new()));
+        list.edit(edit, &entry, &address, name);
+    }
+
     fn edit_all(list: &mut AddressList, edit: IndexEdit) {
         for (address, name) in PEOPLE {
-            list.edit(edit, &EmailAddress::parse_utf8(address).unwrap(), None, name);
+            edit_one(list, edit, address, name);
         }
         for number in 0..100 {
-            let address = EmailAddress::parse_utf8(&format!("user{number}@example.org")).unwrap();
-            list.edit(edit, &address, None, "John Doe");
+            edit_one(list, edit, &format!("user{number}@example.org"), "John Doe");
         }
     }
 
@@ -291,11 +305,18 @@ mod tests {
     #[test]
     fn nothing_is_left_of_removed_addresses() {
         let mut list = AddressList::default();
+        // Adding an entry again must not give it a second number.
+        edit_all(&mut list, IndexEdit::Add);
         edit_all(&mut list, IndexEdit::Add);
         edit_all(&mut list, IndexEdit::Remove);
         assert_eq!(
-            [list.entries.len(), list.postings.len(), list.suffixes.len()],
-            [0; 3]
+            [
+                list.entries.len(),
+                list.by_number.len(),
+                list.postings.len(),
+                list.suffixes.len()
+            ],
+            [0; 4]
         );
     }
 }

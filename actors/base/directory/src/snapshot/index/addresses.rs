@@ -23,6 +23,8 @@ impl DirectorySnapshot {
     ) {
         let key = address.lookup_key();
         match self.addresses.get(&key) {
+            // Keep the present entry, which the account may share.
+            Some(known @ AddressOwner::Account(_)) if *known == owner => return,
             Some(AddressOwner::Account(_)) | None => {}
             Some(_) => self.index_address(IndexEdit::Remove, tenant, address),
         }
@@ -31,7 +33,7 @@ impl DirectorySnapshot {
         // inserted, because the index also needs the account's full name.
         let is_account = matches!(owner, AddressOwner::Account(_));
         self.index.references.update_unowned_targets(&key, true);
-        self.addresses.insert_mut(key, owner);
+        self.addresses.insert(key, owner);
         if !is_account {
             self.index_address(IndexEdit::Add, tenant, address);
         }
@@ -41,30 +43,34 @@ impl DirectorySnapshot {
         let key = address.lookup_key();
         self.index_address(IndexEdit::Remove, tenant, address);
         self.index.references.update_unowned_targets(&key, false);
-        self.addresses.remove_mut(&key);
+        self.addresses.remove(&key);
     }
 
     fn index_address(&mut self, edit: IndexEdit, tenant: TenantId, address: &EmailAddress) {
         let key = address.lookup_key();
-        match self.addresses.get(&key) {
-            Some(AddressOwner::Alias(targets)) => {
+        let Some(entry) = self.addresses.entry(&key) else {
+            return;
+        };
+
+        match &entry.owner {
+            AddressOwner::Alias(targets) => {
                 self.index
                     .references
                     .edit_alias(edit, &key, targets, &self.addresses);
                 self.index
-                    .change_tenant(tenant, |index| index.aliases.edit(edit, address, None, ""));
+                    .change_tenant(tenant, |index| index.aliases.edit(edit, entry, address, ""));
             }
-            Some(AddressOwner::List(_)) => {
+            AddressOwner::List(_) => {
                 self.index
-                    .change_tenant(tenant, |index| index.lists.edit(edit, address, None, ""));
+                    .change_tenant(tenant, |index| index.lists.edit(edit, entry, address, ""));
             }
-            Some(AddressOwner::Account(_)) | None => {}
+            AddressOwner::Account(_) => {}
         }
     }
 
     /// The number of accounts, aliases and lists of all tenants.
     pub(crate) fn address_count(&self) -> usize {
-        self.addresses.size()
+        self.addresses.len()
     }
 
     /// Like [`Self::search_accounts`], but searches accounts, aliases or mailing lists, and yields normalised addresses.

@@ -10,13 +10,11 @@ use invariant::Invariant;
 use message::{AccountId, DomainName, EmailAddress};
 use store::record::{directory::AddressOwner, people::GroupMail};
 
-use super::{IndexEdit, SortedSet, VisitCountingMap, hash};
+use super::{AddressTable, IndexEdit, SortedSet, hash};
 use crate::snapshot::{DirectoryAccount, DirectorySnapshot};
 
 /// How many targets of each alias, or members of each group, [`DirectorySnapshot::sample_has_several_recipients`] examines.
 const MAX_SAMPLED_RECIPIENTS: usize = 16;
-
-type Addresses = VisitCountingMap<String, AddressOwner>;
 
 /// A record that names a target address.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +45,7 @@ impl ReverseIndex {
         edit: IndexEdit,
         key: &str,
         targets: &[EmailAddress],
-        addresses: &Addresses,
+        addresses: &AddressTable,
     ) {
         let referrer = Referrer::Alias(key.into());
         for target in targets {
@@ -60,9 +58,9 @@ impl ReverseIndex {
         edit: IndexEdit,
         id: AccountId,
         account: &DirectoryAccount,
-        addresses: &Addresses,
+        addresses: &AddressTable,
     ) {
-        for identity in account.addresses.iter().skip(1) {
+        for identity in account.identity_addresses() {
             self.edit(edit, identity, Referrer::Sender(id), addresses);
         }
         for guest in account.profile.group.iter().flat_map(|group| &group.guests) {
@@ -70,7 +68,7 @@ impl ReverseIndex {
         }
     }
 
-    fn edit(&mut self, edit: IndexEdit, target: &str, referrer: Referrer, addresses: &Addresses) {
+    fn edit(&mut self, edit: IndexEdit, target: &str, referrer: Referrer, addresses: &AddressTable) {
         self.by_target.edit(edit, (hash(target), referrer));
         if !addresses.contains_key(target) && (edit == IndexEdit::Add || !self.is_target(target)) {
             self.unowned.edit(edit, put_domain_first(target));
@@ -215,7 +213,7 @@ impl DirectorySnapshot {
         for referrer in self.index.visits.count(referrers) {
             if let Referrer::Sender(id) = referrer
                 && let Some(account) = self.accounts.get(id)
-                && account.addresses.iter().any(|identity| identity == key)
+                && account.has_sender_address(key)
             {
                 return true;
             }
@@ -224,7 +222,7 @@ impl DirectorySnapshot {
     }
 
     fn address_key_of(&self, account: AccountId) -> Option<&str> {
-        self.accounts.get(&account)?.addresses.first().map(String::as_str)
+        self.accounts.get(&account).map(|account| &*account.entry.key)
     }
 
     /// The aliases that lead only to this account, sorted by normalised address.

@@ -1,9 +1,9 @@
 //! A persistent sorted set: clones share their unchanged nodes. It is a B+ tree that stores the size of each subtree.
 //!
-//! The trees of the crate `rpds` are not used here. They take two allocations for each item, which is several times the size of an
-//! index entry, and they cannot find an item by its position.
+//! The trees and hash maps of the crate `rpds` are not used here. They take two allocations for each item, which is several times the
+//! size of an index entry, and they cannot find an item by its position.
 
-use std::{iter, mem, sync::Arc};
+use std::{cmp::Ordering, iter, mem, sync::Arc};
 
 use super::IndexEdit;
 
@@ -19,7 +19,7 @@ pub(crate) struct SortedSet<T> {
 
 #[derive(Clone)]
 struct Node<T> {
-    /// In a leaf, the items. In a branch, the lower bound of each child except the first.
+    /// In a leaf, the items. In a branch, the first item of each child except the first child.
     items: Vec<T>,
     /// The subtrees of a branch; empty in a leaf. A subtree is removed when it becomes empty, and subtrees are never merged.
     children: Vec<SortedSet<T>>,
@@ -46,6 +46,18 @@ impl<T> SortedSet<T> {
 
     pub(crate) const fn len(&self) -> usize {
         self.len
+    }
+
+    /// Finds an item as [`slice::binary_search_by`] does: `compare` tells how an item compares to the wanted one.
+    pub(crate) fn find(&self, compare: impl Fn(&T) -> Ordering) -> Option<&T> {
+        let mut node = &*self.node;
+        loop {
+            match node.items.binary_search_by(&compare) {
+                // A branch has copies of items, so the search can end there.
+                Ok(index) => return node.items.get(index),
+                Err(index) => node = &node.children.get(index)?.node,
+            }
+        }
     }
 
     /// The position of the first item for which `is_before` is false, as in [`slice::partition_point`].
@@ -171,6 +183,12 @@ impl<T: Ord + Clone> SortedSet<T> {
                 if !node.items.is_empty() {
                     node.items.remove(index.saturating_sub(1));
                 }
+            } else if let Ok(position) = found
+                && let Some(bound) = node.items.get_mut(position)
+                && let Some(first) = child.iter_from(0).next()
+            {
+                // The branch has a copy of the removed item, which must neither be found nor keep the item's data in memory.
+                *bound = first.clone();
             }
         } else if let Ok(index) = found {
             node.items.remove(index);
@@ -185,9 +203,23 @@ impl<T: Ord + Clone> SortedSet<T> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use std::{collections::BTreeSet, sync::Arc};
 
     use super::{super::hash, IndexEdit, SortedSet};
+
+    #[test]
+    fn the_set_keeps_no_copy_of_a_removed_item() {
+        let items = Vec::from_iter((0..200).map(|number| Arc::new(hash(&number.to_string()))));
+        let mut set = SortedSet::default();
+        for item in &items {
+            set.edit(IndexEdit::Add, Arc::clone(item));
+        }
+
+        for item in &items {
+            set.edit(IndexEdit::Remove, Arc::clone(item));
+            assert_eq!(Arc::strong_count(item), 1);
+        }
+    }
 
     #[test]
     fn the_set_and_its_earlier_copies_agree_with_a_btree_set() {
@@ -207,6 +239,7 @@ mod tests {
             let position = set.partition_point(|other| *other < item);
             assert_eq!(position, model.range(..item).count());
             assert_eq!(set.iter_from(position).next(), model.range(item..).next());
+            assert_eq!(set.find(|other| other.cmp(&item)), model.get(&item));
             if step % 100 == 0 {
                 copies.push((set.clone(), model.clone()));
             }
@@ -215,6 +248,9 @@ mod tests {
         for (set, model) in copies {
             assert_eq!(set.len(), model.len());
             assert!(set.iter_from(0).eq(&model));
+            for item in 0..200 {
+                assert_eq!(set.find(|other| other.cmp(&item)), model.get(&item));
+            }
         }
     }
 }

@@ -1,15 +1,9 @@
 //! Counts the entries that loops over the snapshot visit. The count reveals a request that scans the whole directory.
 
-use std::{
-    hash::Hash,
-    ops::{Deref, DerefMut},
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering::Relaxed},
-    },
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering::Relaxed},
 };
-
-use rpds::HashTrieMapSync;
 
 /// A counter of visited entries. Clones share the counter.
 #[derive(Clone, Default)]
@@ -51,70 +45,5 @@ impl<I> Drop for CountingIterator<'_, I> {
         if self.visited > 0 {
             self.total.fetch_add(self.visited, Relaxed);
         }
-    }
-}
-
-/// A hash map that counts the entries which its iterators yield, so that callers cannot forget to count them.
-pub(crate) struct VisitCountingMap<K: Eq + Hash, V> {
-    map: HashTrieMapSync<K, V>,
-    pub(super) visits: VisitCounter,
-}
-
-#[expect(
-    dead_code,
-    reason = "each method hides the one of the inner map, which does not count"
-)]
-impl<K: Eq + Hash, V> VisitCountingMap<K, V> {
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
-        self.visits.count(self.map.iter())
-    }
-
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &K> {
-        self.visits.count(self.map.keys())
-    }
-
-    pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
-        self.visits.count(self.map.values())
-    }
-}
-
-impl<K: Eq + Hash, V> Default for VisitCountingMap<K, V> {
-    fn default() -> Self {
-        Self {
-            map: HashTrieMapSync::default(),
-            visits: VisitCounter::default(),
-        }
-    }
-}
-
-impl<K: Eq + Hash, V> Clone for VisitCountingMap<K, V> {
-    fn clone(&self) -> Self {
-        Self {
-            map: self.map.clone(),
-            visits: self.visits.clone(),
-        }
-    }
-}
-
-impl<K: Eq + Hash, V> Deref for VisitCountingMap<K, V> {
-    type Target = HashTrieMapSync<K, V>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.map
-    }
-}
-
-impl<K: Eq + Hash, V> DerefMut for VisitCountingMap<K, V> {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.map
-    }
-}
-
-impl<'a, K: Eq + Hash, V> IntoIterator for &'a VisitCountingMap<K, V> {
-    type Item = (&'a K, &'a V);
-    type IntoIter = CountingIterator<'a, <&'a HashTrieMapSync<K, V> as IntoIterator>::IntoIter>;
-
-    fn into_iter(self) -> Self::IntoIter {
-        self.visits.count(self.map.iter())
     }
 }
