@@ -130,7 +130,7 @@ impl Directory {
     ) -> Result<Result<T, E>, ActorError> {
         // The lock guard moves into the closure, so that the lock is held until the pool thread has finished, even if the caller
         // stops waiting.
-        let mut backlog = Arc::clone(&self.loader.backlog).lock_owned().await;
+        let mut backlog = self.loader.lock().await;
         let directory = self.clone();
         let edited = node.read(move |store| {
             if let Some(error) = store.outage() {

@@ -3,7 +3,10 @@
 //! Supervised by `/` (permanent). If the actor dies, the directory keeps its records, and the restarted actor [loads](loader) them
 //! again.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use config::Config;
 use runtime::node::Node;
@@ -99,7 +102,7 @@ impl Actor for DirectoryKeeper {
 
     async fn configure(_: &Context<Msg>, settings: &Settings, state: &mut State) -> Result<(), ActorError> {
         let directory = &state.args.directory;
-        let _turn = directory.loader.backlog.lock().await;
+        let _turn = directory.loader.lock().await;
         let mut snapshot = DirectorySnapshot::clone(&directory.snapshot());
         snapshot.configure(settings.of::<Config>());
         directory.replace(snapshot);
@@ -154,8 +157,10 @@ async fn run_loader(Args { node, directory }: Args) {
             directory.loader.has_work.notified().await;
         }
 
-        let step = directory.edit(&node, |backlog, store, snapshot| {
-            Ok::<_, StoreError>(backlog.load_next_batch(store, snapshot))
+        let loader = Arc::clone(&directory.loader);
+        let step = directory.edit(&node, move |backlog, store, snapshot| {
+            let started = Instant::now();
+            Ok::<_, StoreError>(backlog.load_batches(store, snapshot, || loader.may_continue(started)))
         });
         match step.await {
             Ok(Ok(true)) => continue,

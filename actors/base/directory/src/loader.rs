@@ -6,7 +6,10 @@
 
 use std::{
     collections::{HashMap, HashSet, VecDeque},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 
@@ -18,7 +21,7 @@ use store::{
     key::{SYSTEM_TENANT, tenant_of},
     store::Store,
 };
-use tokio::sync::{Mutex, Notify, Semaphore};
+use tokio::sync::{Mutex, Notify, OwnedMutexGuard, Semaphore};
 
 use crate::{DirectorySnapshot, snapshot::pages::TenantCursor};
 
@@ -34,6 +37,9 @@ const TENANT_COST_IN_RECORDS: usize = 64;
 const MIN_STEPS_BEFORE_PUBLISHING: usize = 2;
 const STARTUP_LOADING_TIME: Duration = Duration::from_secs(3);
 
+/// While nobody waits for the lock, the loader goes on for this long before sessions get the records that it has read.
+const MAX_TIME_WITHOUT_PUBLISHING: Duration = Duration::from_secs(1);
+
 /// The delay before loading a tenant is retried after its database has failed.
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -47,7 +53,9 @@ const MAX_WAITING_LOOKUPS: usize = 128;
 
 /// The lock and the signals that are shared by all tasks that replace the snapshot.
 pub(crate) struct Loader {
-    pub(crate) backlog: Arc<Mutex<LoadingBacklog>>,
+    backlog: Arc<Mutex<LoadingBacklog>>,
+    /// How many tasks wait for the lock of `backlog`.
+    waiting_tasks: AtomicUsize,
     pub(crate) lookups: Semaphore,
     pub(crate) has_work: Notify,
     /// The tenants whose records keep failing to load. This is a copy of [`LoadingBacklog::failing_tenants`] that can be read without
@@ -59,10 +67,34 @@ impl Default for Loader {
     fn default() -> Self {
         Self {
             backlog: Arc::default(),
+            waiting_tasks: AtomicUsize::new(0),
             lookups: Semaphore::new(MAX_WAITING_LOOKUPS),
             has_work: Notify::new(),
             failing_tenants: parking_lot::Mutex::default(),
         }
+    }
+}
+
+impl Loader {
+    /// Waits for the right to replace the snapshot. A running load ends after its current step.
+    pub(crate) async fn lock(&self) -> OwnedMutexGuard<LoadingBacklog> {
+        self.waiting_tasks.fetch_add(1, Relaxed);
+        let _waiting = Waiting(&self.waiting_tasks);
+        Arc::clone(&self.backlog).lock_owned().await
+    }
+
+    /// Whether a load that took the lock at `started` may keep the lock for another step.
+    pub(crate) fn may_continue(&self, started: Instant) -> bool {
+        self.waiting_tasks.load(Relaxed) == 0 && started.elapsed() < MAX_TIME_WITHOUT_PUBLISHING
+    }
+}
+
+/// Lowers the count of waiting tasks when a task gets the lock or gives up.
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
     }
 }
 
@@ -126,34 +158,42 @@ impl LoadingBacklog {
     /// Makes one loading step: reads up to [`RECORDS_PER_LOADING_STEP`] records from the next tenants. Returns whether any tenant could
     /// be tried. Does blocking I/O.
     pub(crate) fn load_next_batch(&mut self, store: &Store, snapshot: &mut DirectorySnapshot) -> bool {
+        self.load_batches(store, snapshot, || false)
+    }
+
+    /// Makes one loading step, and further steps for as long as `may_continue` says so. Returns whether any tenant could be tried. Does
+    /// blocking I/O.
+    ///
+    /// Consecutive steps are cheaper than single ones. The first change of a node of the snapshot's trees copies that node, and the
+    /// records of one step are spread over thousands of nodes.
+    pub(crate) fn load_batches(
+        &mut self,
+        store: &Store,
+        snapshot: &mut DirectorySnapshot,
+        may_continue: impl Fn() -> bool,
+    ) -> bool {
         self.failed_at.retain(|_, at| at.elapsed() < RETRY_PAUSE);
 
         // Work on copies of the loading positions and of the directory's snapshot, so that the originals stay unchanged if the database
-        // fails during this batch.
-        let view = store.snapshot();
+        // fails during these steps.
         let mut cursors = self.cursors.clone();
         let mut next = snapshot.clone();
-        let mut room = RECORDS_PER_LOADING_STEP;
+        let mut has_tried = false;
 
-        for _ in 0..cursors.len() {
-            let Some(mut cursor) = cursors.pop_front() else {
-                break;
-            };
-            let tenant = cursor.tenant;
-            if store.is_available(tenant) && !self.failed_at.contains_key(&tenant) {
-                let count = next.load_page(store, &view, &mut cursor, room);
-                room = room.saturating_sub(count + TENANT_COST_IN_RECORDS);
-                if let Err(error) = view.check_available() {
+        loop {
+            let spent = match self.read_batch(store, &mut next, &mut cursors) {
+                Ok(spent) => spent,
+                Err((tenant, error)) => {
                     self.count_failure(snapshot, tenant, &error);
                     return true;
                 }
-                self.failures.remove(&tenant);
-            }
+            };
+            has_tried |= spent > 0;
 
-            if !next.is_current(tenant) {
-                cursors.push_back(cursor);
-            }
-            if room == 0 {
+            // Sessions should see a complete tenant at once. And while some tenant fails, take single steps, because its next failure
+            // would discard the work for all others.
+            let has_completed_tenant = cursors.len() < self.cursors.len();
+            if spent == 0 || has_completed_tenant || !self.failures.is_empty() || !may_continue() {
                 break;
             }
         }
@@ -163,7 +203,40 @@ impl LoadingBacklog {
         if let Some(started) = self.started.take_if(|_| snapshot.is_complete()) {
             log_completion(snapshot, started);
         }
-        room < RECORDS_PER_LOADING_STEP
+        has_tried
+    }
+
+    /// Reads the records of one step, and returns how much of the step's budget was spent. After an error, which names the tenant that
+    /// could not be read, the snapshot and the cursors must be discarded.
+    fn read_batch(
+        &mut self,
+        store: &Store,
+        snapshot: &mut DirectorySnapshot,
+        cursors: &mut VecDeque<TenantCursor>,
+    ) -> Result<usize, (TenantId, StoreError)> {
+        let view = store.snapshot();
+        let mut room = RECORDS_PER_LOADING_STEP;
+
+        for _ in 0..cursors.len() {
+            let Some(mut cursor) = cursors.pop_front() else {
+                break;
+            };
+            let tenant = cursor.tenant;
+            if store.is_available(tenant) && !self.failed_at.contains_key(&tenant) {
+                let count = snapshot.load_page(store, &view, &mut cursor, room);
+                room = room.saturating_sub(count + TENANT_COST_IN_RECORDS);
+                view.check_available().map_err(|error| (tenant, error))?;
+                self.failures.remove(&tenant);
+            }
+
+            if !snapshot.is_current(tenant) {
+                cursors.push_back(cursor);
+            }
+            if room == 0 {
+                break;
+            }
+        }
+        Ok(RECORDS_PER_LOADING_STEP - room)
     }
 
     fn count_failure(&mut self, snapshot: &DirectorySnapshot, tenant: TenantId, error: &StoreError) {

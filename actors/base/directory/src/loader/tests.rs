@@ -1,4 +1,5 @@
 use fixture::{Fixture, LOGIN, bad_disk::BadDisk};
+use futures_util::FutureExt;
 use message::Timestamp;
 use store::{
     command::{Command, DEFAULT_TENANT, DeleteAlias, Save, SetCatchAll, SuspendAccount},
@@ -353,4 +354,56 @@ async fn an_unreadable_record_hides_no_other() {
         );
         assert!(loading.snapshot.access.second_factors.contains(&account(3)));
     }
+}
+
+#[tokio::test]
+async fn consecutive_steps_end_with_each_complete_tenant() {
+    let mut loading = Loading::new().await;
+    let store = &loading.fixture.store;
+
+    assert!(
+        loading
+            .backlog
+            .load_batches(store, &mut loading.snapshot, || true)
+    );
+    assert!(loading.snapshot.is_loaded(OTHER) && !loading.snapshot.is_loaded(DEFAULT_TENANT));
+
+    assert!(
+        loading
+            .backlog
+            .load_batches(store, &mut loading.snapshot, || true)
+    );
+    assert!(loading.snapshot.is_complete());
+    loading.finish_and_compare();
+}
+
+#[tokio::test]
+async fn steps_are_single_while_a_tenant_fails() {
+    let mut loading = Loading::new().await;
+    let error = StoreError::Unavailable("moved".to_owned());
+    loading.backlog.count_failure(&loading.snapshot, OTHER, &error);
+
+    let store = &loading.fixture.store;
+    assert!(
+        loading
+            .backlog
+            .load_batches(store, &mut loading.snapshot, || true)
+    );
+    assert_eq!(loading.backlog.cursors.len(), 2);
+}
+
+#[tokio::test]
+async fn a_load_yields_to_a_task_only_while_that_task_waits() {
+    let loader = Loader::default();
+    let _loading = loader.lock().await;
+    // A start in the future keeps the time limit out of this test.
+    let started = Instant::now() + Duration::from_secs(3600);
+    assert!(loader.may_continue(started));
+
+    let mut waiting = Box::pin(loader.lock());
+    assert!(waiting.as_mut().now_or_never().is_none());
+    assert!(!loader.may_continue(started));
+
+    drop(waiting);
+    assert!(loader.may_continue(started));
 }

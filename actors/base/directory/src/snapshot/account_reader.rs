@@ -12,9 +12,9 @@ use store::{key::Partition, read::directory, record::directory::Account, store::
 
 use super::DirectoryAccount;
 
-/// How many accounts one thread reads at a time. The number is large so that each partition of the store gets many reads from one
-/// batch.
-const ACCOUNTS_PER_BATCH: usize = if cfg!(test) { 2 } else { 1024 };
+/// How many accounts one thread reads at a time. A step of loading has more batches than threads, so that the caller indexes the
+/// first batches while the later ones are read.
+const ACCOUNTS_PER_BATCH: usize = if cfg!(test) { 2 } else { 512 };
 const MAX_THREADS: usize = 4;
 
 type UnreadAccounts = Vec<(TenantId, AccountId, Account)>;
@@ -69,13 +69,12 @@ impl<'scope, 'env> AccountReader<'scope, 'env> {
         self.join_oldest()
     }
 
-    /// Reads the last batch, waits for all threads, and returns the accounts that `add` has not returned yet.
-    pub(super) fn finish(mut self) -> LoadedAccounts {
-        let mut accounts = read_batch(self.view, &mut self.unread);
-        while !self.threads.is_empty() {
-            accounts.extend(self.join_oldest());
-        }
-        accounts
+    /// Reads the last batch, and yields the accounts that `add` has not returned yet. The iterator waits for each thread only when it
+    /// needs that thread's accounts.
+    pub(super) fn finish(mut self) -> impl Iterator<Item = (AccountId, DirectoryAccount)> {
+        let last_batch = read_batch(self.view, &mut self.unread);
+        let from_threads = (0..self.threads.len()).flat_map(move |_| self.join_oldest());
+        last_batch.into_iter().chain(from_threads)
     }
 
     /// Waits for the oldest worker thread, and returns its accounts. If the thread's database read failed, reads the batch again
