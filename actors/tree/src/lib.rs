@@ -117,7 +117,7 @@ use limits::{
     actor::{self, LimitsActor},
 };
 use mailbox::{views::ViewCache, watchers::Watchers};
-use maintenance::{maintenance::Maintenance, sweeper::Sweeper};
+use maintenance::{maintenance::Maintenance, sweeper::ServerSweeper};
 use membership::{
     member::ClusterNode,
     settings::{MemberSettings, SettingsFollower},
@@ -235,7 +235,8 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
     let tenants = TenantBranches::new(&parts.node, &directory, &pool, &limits)
         .with_child(move |tenant| sources.supervisor(tenant));
     let dmarc = DmarcCounter::default();
-    let (sweeper, sweeper_address) = permanent::<Sweeper>("sweeper", parts.node.clone());
+    let (sweeper, sweeper_address) =
+        permanent::<ServerSweeper>("sweeper", (parts.node.clone(), directory.clone()));
     let (indexer, index) = SearchIndex::of_node(&parts.node, &parts.config.server.data);
     let (reloader, reloader_address) = reloader(parts);
     let (maintenance, maintenance_address) = permanent::<Maintenance>("maintenance", parts.node.clone());

@@ -179,6 +179,13 @@ impl Directory {
         })
     }
 
+    /// Like [`Self::is_loading`], but also true while the directory actor has not started. For actors that start before it.
+    #[doc(hidden)]
+    pub fn is_starting_or_loading(&self) -> bool {
+        let has_started = self.writer.lock().strong_count() > 0;
+        !has_started || self.is_loading()
+    }
+
     /// Waits until `tenant` is loaded. If `tenant` is `None`, waits until the directory is no longer [loading](Self::is_loading).
     ///
     /// # Errors

@@ -22,6 +22,7 @@ use std::{
     time::Duration,
 };
 
+use ::directory::Directory;
 use config::Config;
 use message::{
     id::{AccountId, MessageId, TenantId},
@@ -66,6 +67,9 @@ const INTERVAL: Duration = Duration::from_secs(15 * 60);
 /// How long to wait after the store could not be read or written.
 const RETRY: Duration = Duration::from_secs(10);
 
+/// How often the sweeper asks whether the directory has been loaded, while a search waits for that.
+const LOADING_POLL: Duration = Duration::from_secs(1);
+
 /// The most records that one step removes.
 const STEP: usize = MAX_SWEEP;
 
@@ -86,9 +90,16 @@ pub enum Msg {
 /// The actor that removes deleted and expired records from the store.
 pub struct Sweeper;
 
+/// The [`Sweeper`] of a server that loads a directory. Examining all mailboxes of a large tenant takes several queries for each
+/// account, which would slow the loading down, so this sweeper waits with that search until the directory is loaded.
+#[doc(hidden)]
+pub struct ServerSweeper;
+
 /// The state of the [`Sweeper`].
 pub struct State {
     node: Node,
+    /// Set only by the [`ServerSweeper`].
+    directory: Option<Directory>,
     round: Round,
     /// When the next round begins.
     next_round: Instant,
@@ -105,6 +116,7 @@ struct Round {
     searches: VecDeque<Search>,
     /// Whether the log has already said that expired records are kept until the clock can be trusted.
     has_warned: bool,
+    is_directory_loading: bool,
 }
 
 /// A search for records that can be removed.
@@ -182,6 +194,7 @@ impl Actor for Sweeper {
 
         Ok(State {
             node,
+            directory: None,
             notable,
             _tasks: tasks,
             round: Round::default(),
@@ -208,6 +221,23 @@ impl Actor for Sweeper {
     }
 }
 
+impl Actor for ServerSweeper {
+    const CLASS: &'static str = Sweeper::CLASS;
+    type Msg = Msg;
+    type Args = (Node, Directory);
+    type State = State;
+
+    async fn pre_start(ctx: &Context<Msg>, (node, directory): Self::Args) -> Result<State, ActorError> {
+        let mut state = Sweeper::pre_start(ctx, node).await?;
+        state.directory = Some(directory);
+        Ok(state)
+    }
+
+    async fn handle(ctx: &Context<Msg>, msg: Msg, state: &mut State) -> Result<(), ActorError> {
+        Sweeper::handle(ctx, msg, state).await
+    }
+}
+
 impl State {
     /// Takes one step; returns how long to wait before the next.
     async fn sweep(&mut self, config: Arc<Config>) -> Result<Duration, ActorError> {
@@ -219,6 +249,10 @@ impl State {
             .all(|search| matches!(search.kind, Expired::Excess(_)));
         let is_new = is_idle && Instant::now() >= self.next_round;
         let mut round = std::mem::take(&mut self.round);
+        round.is_directory_loading = self
+            .directory
+            .as_ref()
+            .is_some_and(Directory::is_starting_or_loading);
         for (tenant, account) in std::mem::take(&mut *self.notable.lock()) {
             let search = Search::new(tenant, Expired::Excess(account));
             if !round.searches.contains(&search) {
@@ -262,6 +296,9 @@ impl State {
             tracing::warn!(target: "angarium::store", %why, "cannot remove expired records");
             self.round.postpone(&why);
             return Ok(RETRY);
+        }
+        if self.round.waits_for_directory() {
+            return Ok(LOADING_POLL);
         }
         Ok(match self.round.searches.is_empty() {
             true => self.next_round.saturating_duration_since(Instant::now()),
@@ -353,6 +390,14 @@ impl Round {
         }
     }
 
+    /// Whether the next search must wait until the directory is loaded: it examines the mailboxes of a tenant whose accounts did not
+    /// fit into one step.
+    fn waits_for_directory(&self) -> bool {
+        let next = self.searches.front();
+        self.is_directory_loading
+            && next.is_some_and(|search| search.kind == Expired::Mailboxes && search.position.is_some())
+    }
+
     /// The next command, if there is something to remove. Blocks.
     ///
     /// A server may have had a wrong clock since its first start. So nothing is removed for its age until `is_clock_proven`.
@@ -364,6 +409,9 @@ impl Round {
         is_clock_proven: bool,
     ) -> Option<Command> {
         for _ in 0..SEARCHES {
+            if self.waits_for_directory() {
+                break;
+            }
             let Some(search) = self.searches.front_mut() else {
                 break;
             };

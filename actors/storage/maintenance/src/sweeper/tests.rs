@@ -469,6 +469,31 @@ async fn unreadable_records_do_not_keep_a_round_from_ending() {
 }
 
 #[tokio::test]
+async fn only_the_mailboxes_of_a_large_tenant_wait_for_the_directory() {
+    let fixture = Fixture::new().await;
+    let (view, now) = (fixture.store.snapshot(), fixture.clock.timestamp());
+    let mut round = Round {
+        is_directory_loading: true,
+        ..Round::default()
+    };
+    round.begin(&view).unwrap();
+    assert!(round.next(&view, &fixture.config, now, true).is_none());
+    assert_eq!(round.searches, []);
+
+    let mut further_accounts = Search::new(DEFAULT_TENANT, Expired::Mailboxes);
+    further_accounts.position = Some(store::key::directory::account(DEFAULT_TENANT, fixture.account).bytes);
+    round.searches.push_back(further_accounts);
+    round.search_deleted(DEFAULT_TENANT);
+    assert!(round.next(&view, &fixture.config, now, true).is_none());
+    assert_eq!(round.searches.len(), 1);
+    assert!(round.waits_for_directory());
+
+    round.is_directory_loading = false;
+    assert!(round.next(&view, &fixture.config, now, true).is_none());
+    assert_eq!(round.searches, []);
+}
+
+#[tokio::test]
 async fn a_record_that_is_renewed_during_a_sweep_stays() {
     let fixture = Fixture::new().await;
     let now = fixture.clock.timestamp();
