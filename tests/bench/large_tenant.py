@@ -2,6 +2,7 @@
 """Fills one tenant with a million accounts, and measures the start of a node: on fjall, and on one shard of PostgreSQL.
 
 With --mail-minutes it then delivers mail to all accounts in turn. The target is a node that is ready within 10 s.
+With --before, an earlier build fills the store and is started first, so that two builds are compared after one fill.
 """
 
 import argparse
@@ -75,9 +76,9 @@ def fill_accounts(server: Angarium, blocks: int) -> Figures:
     yield "stored for an account, bytes", stored_bytes(server) / accounts
 
 
-def start(server: Angarium, blocks: int) -> Figures:
-    """Uses one of the newest accounts, which are loaded last."""
-    user = addresses(blocks - 1) % 0
+def start(server: Angarium, user: str) -> Figures:
+    """Starts the stopped server. The user must have no mail yet."""
+    database_cpu_ms = server.database_cpu_ms() if isinstance(server, Sharded) else None
     started = time.monotonic()
     server.start([])
     yield "from the start until ready, s", time.monotonic() - started
@@ -96,6 +97,17 @@ def start(server: Angarium, blocks: int) -> Figures:
         time.sleep(0.5)
     yield "until all accounts are loaded, s", time.monotonic() - started
     yield "memory then, MiB", server.memory_mib("Anonymous")
+    yield "CPU time of the node until then, s", server.cpu_ms() / 1000
+    if database_cpu_ms is not None:
+        yield "CPU time of PostgreSQL until then, s", (server.database_cpu_ms() - database_cpu_ms) / 1000
+
+
+def start_earlier_build(server: Angarium, user: str, next_program: str) -> Figures:
+    """The earlier build comes first, because the next one may convert the store."""
+    for name, figure in start(server, user):
+        yield f"earlier build: {name}", figure
+    server.stop()
+    server.program = next_program
 
 
 def deliver_block(server: Angarium, block: int, size: int) -> None:
@@ -131,7 +143,13 @@ def fill_mail(server: Angarium, blocks: int, options: argparse.Namespace) -> Fig
 
 def benchmark(server: Angarium, options: argparse.Namespace) -> Figures:
     blocks = max(1, options.accounts // IMPORTED_AT_ONCE)
-    parts = [fill_accounts(server, blocks), start(server, blocks)]
+    # The newest accounts are loaded last.
+    newest = addresses(blocks - 1)
+
+    parts = [fill_accounts(server, blocks)]
+    if options.before:
+        parts.append(start_earlier_build(server, newest % 1, options.program))
+    parts.append(start(server, newest % 0))
     if options.mail_minutes:
         parts.append(fill_mail(server, blocks, options))
 
@@ -145,6 +163,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=os.path.abspath)
     parser.add_argument("--accounts", type=int, default=1_000_000, help=f"a multiple of {IMPORTED_AT_ONCE}")
+    parser.add_argument("--before", type=os.path.abspath, help="an earlier build to compare the start with")
     parser.add_argument("--only", choices=["fjall", "shard"])
     parser.add_argument("--mail-minutes", type=float, default=0, help="deliver mail for so long to each store")
     parser.add_argument("--max-gb", type=float, default=float("inf"), help="end the deliveries when the store has this size")
@@ -152,13 +171,14 @@ def main() -> None:
     options = parser.parse_args()
 
     figures: dict[str, dict[Angarium, list[float]]] = collections.defaultdict(lambda: collections.defaultdict(list))
+    first_program = options.before or options.program
     servers = []
     if options.only != "shard":
-        servers.append(Angarium("fjall", options.program, []))
+        servers.append(Angarium("fjall", first_program, []))
         measure(lambda server: benchmark(server, options), servers, 1, figures)
     if options.only != "fjall":
         with Postgres(shared_buffers="1GB", max_wal_size="4GB") as postgres:
-            servers.append(Sharded(options.program, postgres, 1))
+            servers.append(Sharded(first_program, postgres, 1))
             measure(lambda server: benchmark(server, options), servers[-1:], 1, figures)
     print("\n".join(table(figures, servers[0], servers[1:])))
 
