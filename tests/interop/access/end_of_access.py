@@ -233,6 +233,45 @@ def today_names_a_placeholder_until_it_is_replaced(site):
     assert not site.logs_in("open", "****")
 
 
+def a_start_does_not_test_passwords_again(site):
+    """`today` tests at most 16 passwords while it waits, and says if more are left."""
+
+    def restart():
+        site.process.kill()
+        site.process.wait()
+        site.serve()
+
+    def named(report):
+        return [it["object"] for it in report["problems"] if it["kind"] == "password"]
+
+    def is_unfinished(report):
+        return any(it["name"] == "Placeholders" for it in report["checks"])
+
+    site.run("account import", "address,password\n" + "".join(f"{at(f'many{number}')},velvet anchor {number}\n" for number in range(40)))
+    site.run(f"account add {at('starred')}", "****")
+    site.run("check routine")
+    restart()
+    report = site.run("today")
+    assert named(report) == [at("starred")] and not is_unfinished(report), report
+
+    # A verdict belongs to a hash, and not to an account.
+    site.run(f"account password {at('starred')}", "velvet anchor plum")
+    site.run(f"account password {at('many0')}", "****")
+    restart()
+    assert named(site.run("today")) == [at("many0")]
+
+    (site.data / "password-checks").unlink()
+    restart()
+    assert is_unfinished(site.run("today"))
+    assert named(site.run("check routine")) == [at("many0")]
+
+    size = (site.data / "password-checks").stat().st_size
+    for number in range(20):
+        site.run(f"account password {at(f'many{number}')} --no-password")
+    site.run("check routine")
+    assert (site.data / "password-checks").stat().st_size == size - 20 * 16
+
+
 def the_store_is_whole_afterwards(site):
     site.run("check store")
 
@@ -250,6 +289,7 @@ CHECKS = [
     groups_and_imports_pass_no_scope_and_no_rank,
     an_import_sets_no_password_that_nobody_chose,
     today_names_a_placeholder_until_it_is_replaced,
+    a_start_does_not_test_passwords_again,
     the_store_is_whole_afterwards,
 ]
 

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -42,6 +42,8 @@ const DNS_LIFETIME: Duration = Duration::from_secs(60 * 60);
 #[derive(Clone)]
 pub struct RoutineChecks {
     results: Arc<Mutex<CheckResults>>,
+    /// The results of the check for placeholder passwords, which are read from their file at the first use.
+    pub(crate) passwords: Arc<OnceLock<Arc<Passwords>>>,
     /// Begins the next round early, because a result is missing.
     pub(crate) wanted: Arc<Notify>,
     /// The thread for the checks. They do not use the thread pool for reads, because deliveries wait for that pool.
@@ -58,13 +60,13 @@ pub(crate) struct CheckResults {
     /// What the block lists have said about this server, and when.
     pub(crate) own_listings: Option<(OwnListings, Timestamp)>,
     pub(crate) alerts: AlertResults,
-    pub(crate) passwords: Passwords,
 }
 
 impl Default for RoutineChecks {
     fn default() -> Self {
         Self {
             results: Arc::default(),
+            passwords: Arc::default(),
             wanted: Arc::default(),
             thread: BlockingPool::new(1),
         }
