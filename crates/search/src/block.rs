@@ -13,13 +13,14 @@ use memchr::{memchr_iter, memmem};
 use message::MessageId;
 use serde::{Deserialize, Serialize};
 
-use crate::{Scope, Text, TextKey};
+use crate::{Scope, Text, TextKey, without_accents};
 
 /// Part of each checksum, so that blocks of other versions count as damaged. Raise it with any change of the format or of
 /// what [`Text`] has for a message.
 pub const VERSION: u8 = 4;
 /// The number of messages that a block has room for.
-const SLOTS: usize = 512;
+#[doc(hidden)]
+pub const SLOTS: usize = 512;
 /// Header fields with a column of their own. Then come the columns of all other header text, of the names of files,
 /// of attached documents, and of the body.
 const FIELDS: [&[u8]; 5] = [b"subject", b"from", b"to", b"cc", b"bcc"];
@@ -357,10 +358,17 @@ impl<'r> StoredBlock<'r> {
     /// Adds the messages with a word in which the pattern occurs.
     fn find(&self, column: usize, key: &TextKey, pattern: &str, found: &mut SlotSet) -> Option<()> {
         let finder = memmem::Finder::new(pattern);
-        let all_words = key.searched(str::from_utf8(self.section(1 + 2 * column)?).ok()?);
+        let stored_words = self.section(1 + 2 * column)?;
+
+        // Checking a word list for UTF-8 takes as long as searching it, so only a list that must lose its accents is checked.
+        let plain_words;
+        let mut words = stored_words;
+        if key.ignores_accents && !stored_words.is_ascii() {
+            plain_words = without_accents(str::from_utf8(stored_words).ok()?);
+            words = plain_words.as_bytes();
+        }
 
         // `words` is the rest of the word list, from the space before a word. `list` is where that word's list of messages begins.
-        let mut words = all_words.as_bytes();
         let mut list = 0;
         while let Some(at) = finder.find(words) {
             let (before, rest) = words.split_at_checked(at + 1)?;
@@ -420,5 +428,12 @@ impl BlockMatches {
         let (candidates, is_exact) = self.keys.get(key)?;
         let is_candidate = candidates.contains(document.slot());
         (self.contents.state(document) == INDEXED && (*is_exact || !is_candidate)).then_some(is_candidate)
+    }
+
+    /// Whether the index knows that a message contains none of the search strings.
+    #[doc(hidden)]
+    pub fn rules_out(&self, document: Document) -> bool {
+        let is_candidate = |(candidates, _): &(SlotSet, bool)| candidates.contains(document.slot());
+        self.contents.state(document) == INDEXED && !self.keys.iter().any(is_candidate)
     }
 }

@@ -39,7 +39,7 @@ pub struct TextKey {
     /// The part of the message in which the string is searched.
     pub scope: Scope,
     pub(crate) folded: String,
-    ignores_accents: bool,
+    pub(crate) ignores_accents: bool,
 }
 
 impl TextKey {
@@ -62,7 +62,7 @@ impl TextKey {
     }
 
     /// Prepares an already case-folded text for comparison with this search string: removes its accents if the search ignores accents.
-    pub(crate) fn searched<'t>(&self, folded: &'t str) -> Cow<'t, str> {
+    fn searched<'t>(&self, folded: &'t str) -> Cow<'t, str> {
         if self.ignores_accents {
             without_accents(folded)
         } else {
@@ -337,7 +337,7 @@ fn add_folded(mut text: &str, out: &mut String) {
 }
 
 /// The length of the beginning that is ASCII.
-fn ascii_length(text: &[u8]) -> usize {
+pub(crate) fn ascii_length(text: &[u8]) -> usize {
     let (blocks, _) = text.as_chunks::<16>();
     let in_blocks = 16 * blocks.iter().take_while(|block| block.is_ascii()).count();
     let (_, rest) = text.split_at(in_blocks);

@@ -36,6 +36,8 @@ pub struct Matcher {
     /// another mailbox of the same owner.
     pub mailbox: MailboxRef,
     pub(super) criteria: Criteria,
+    /// Whether only messages that contain one of the texts can match.
+    needs_a_text: bool,
     /// The header fields that the search keys need.
     fields: FieldSelection,
     blocks: BTreeMap<u32, BlockMatches>,
@@ -76,6 +78,7 @@ impl Matcher {
         });
         Self {
             mailbox,
+            needs_a_text: needs_a_text(&criteria.terms),
             fields: FieldSelection::only(names.chain([&b"date"[..]])),
             criteria,
             blocks: BTreeMap::new(),
@@ -139,11 +142,22 @@ impl Matcher {
         content: Option<&Arc<dyn MessageContent>>,
         backend: &dyn MessageSource,
     ) -> Result<bool> {
+        let document = Document::new(row.document, row.id_check, row.size);
+
+        // The index rules out most messages of a search, which need not go through the terms.
+        if self.needs_a_text
+            && let Some(block) = self.blocks.get(&document.block())
+            && block.rules_out(document)
+        {
+            self.work += self.criteria.texts.len();
+            self.opened_in_a_row = 0;
+            return Ok(false);
+        }
+
         let mut loaded = LoadedData {
             content: content.cloned(),
             ..LoadedData::default()
         };
-        let document = Document::new(row.document, row.id_check, row.size);
         loop {
             match self.evaluate_terms(row, document, &loaded) {
                 Ok(is_match) => {
@@ -266,6 +280,25 @@ impl Matcher {
     }
 }
 
+/// Whether the postfix terms are false for every message that contains none of their texts, whatever else is true of the message.
+fn needs_a_text(terms: &[Term]) -> bool {
+    const UNDECIDED: Verdict = Err(MissingData::Details);
+
+    let mut operands = Vec::new();
+    for term in terms {
+        let mut operand = || operands.pop().unwrap_or(UNDECIDED);
+        let verdict = match term {
+            Term::Not => operand().map(|is_match| !is_match),
+            Term::And => combine_verdicts(operand(), operand(), false),
+            Term::Or => combine_verdicts(operand(), operand(), true),
+            Term::Text(_) => Ok(false),
+            _ => UNDECIDED,
+        };
+        operands.push(verdict);
+    }
+    operands.pop() == Some(Ok(false))
+}
+
 /// Combines two verdicts with OR if `decisive` is true, and with AND if it is false. If the result is undecided, it names the
 /// cheaper missing data.
 fn combine_verdicts(one: Verdict, other: Verdict, decisive: bool) -> Verdict {
@@ -273,5 +306,25 @@ fn combine_verdicts(one: Verdict, other: Verdict, decisive: bool) -> Verdict {
         _ if one == Ok(decisive) || other == Ok(decisive) => Ok(decisive),
         (Err(one), Err(other)) => Err(one.min(other)),
         _ => one.and(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        Term::{And, Larger, Not, Or, Text},
+        needs_a_text,
+    };
+
+    #[test]
+    fn a_text_is_needed_unless_other_keys_can_match_without_it() {
+        assert!(needs_a_text(&[Text(0), Text(1), Or]));
+        assert!(needs_a_text(&[Larger(1), Not, Text(0), And]));
+        assert!(needs_a_text(&[Text(0), Text(1), Not, And]));
+
+        assert!(!needs_a_text(&[Larger(1)]));
+        assert!(!needs_a_text(&[Text(0), Not]));
+        assert!(!needs_a_text(&[Text(0), Larger(1), Or]));
+        assert!(!needs_a_text(&[Text(0), Larger(1), And, Not]));
     }
 }
