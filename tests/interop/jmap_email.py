@@ -6,6 +6,7 @@ import email.policy
 import imaplib
 import pathlib
 import random
+import shutil
 import sys
 import tempfile
 import threading
@@ -113,6 +114,33 @@ def a_large_mailbox_is_indexed_before_its_first_search(site):
     until("the index", lambda: any(b"UNSEARCHED" in block.read_bytes() for block in index.glob("*/0")))
 
 
+def is_indexed(site, word):
+    return any(word in block.read_bytes() for block in pathlib.Path(site.server.data, "search").glob("*/0"))
+
+
+def an_import_is_indexed_without_any_client(site):
+    path = pathlib.Path(site.directory, "Inbox.mbox")
+    path.write_text("".join(f"From a@far.example Mon Mar  2 10:00:00 2020\nSubject: {n}\n\nimported\n\n" for n in range(1000)))
+    assert site.server.shell("import", site.user().address, path)["copied"] == 1000
+    until("the index", lambda: is_indexed(site, b"IMPORTED"))
+
+
+def a_lost_index_is_built_again_at_a_select(site):
+    """A backup has no index, so this is what follows a restore."""
+    user = site.user()
+    for _ in range(4):
+        user.add(b"Subject: many\r\n\r\nrestored\r\n", 250)
+    until("the index", lambda: is_indexed(site, b"RESTORED"))
+
+    site.server.end()
+    shutil.rmtree(site.server.data / "search")
+    site.server = Server(site.program, site.directory, [], *SETTINGS)
+    with imaplib.IMAP4_SSL("localhost", site.server.ports["imaps"], ssl_context=site.server.tls) as imap:
+        imap.login(user.address, PASSWORD)
+        imap.select("Drafts")
+    until("the index", lambda: is_indexed(site, b"RESTORED"))
+
+
 def with_a_bucket_only_a_search_starts_the_index(site):
     directory = pathlib.Path(site.directory, "bucket")
     directory.mkdir()
@@ -139,6 +167,8 @@ CHECKS = [
     a_draft_is_a_message_for_imap,
     a_kill_loses_no_message,
     a_large_mailbox_is_indexed_before_its_first_search,
+    an_import_is_indexed_without_any_client,
+    a_lost_index_is_built_again_at_a_select,
     with_a_bucket_only_a_search_starts_the_index,
 ]
 

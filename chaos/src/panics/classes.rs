@@ -75,7 +75,7 @@ pub(super) const SCENARIOS: &[(&str, &[Class])] = &[
             ("store_finisher", &[Task]),
             ("store_maintenance", &[Task]),
             ("store_offloader", &[Task]),
-            ("indexer", &[Actor]),
+            ("indexer", &[Task, Actor]),
         ],
     ),
     (

@@ -163,8 +163,9 @@ impl Site<'_> {
         .await
     }
 
-    /// The indexer has no tasks. After its restart, a search must lead to an index.
+    /// After the restarts of the indexer, a search must lead to an index.
     async fn indexer(&mut self) -> anyhow::Result<()> {
+        self.cause("/store/indexer", PanicIn::Task).await?;
         self.cause("/store/indexer", PanicIn::Actor).await?;
 
         let first_block = format!("search/{DEFAULT_TENANT}.{}/0", self.probe()?);

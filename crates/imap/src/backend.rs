@@ -96,6 +96,9 @@ pub trait Backend: MessageSource + Send + Sync {
     fn vanished_since(&self, mailbox: MailboxRef, modseq: u64) -> Result<Option<NumberSet>>;
     /// Returns the highest UID that any session has reported as `\Recent` so far, and then raises that stored UID to `claimed`.
     fn recent(&self, mailbox: MailboxRef, claimed: u32) -> Result<u32>;
+    /// Says that the session has selected a mailbox, so that a search may follow.
+    #[doc(hidden)]
+    fn note_selection(&self, _mailbox: MailboxRef) {}
     /// Replaces the set of mailboxes and accounts whose changes wake the session.
     fn watch(&mut self, ids: Vec<Id>);
     /// Makes the session wake up when one of these accounts or the selected mailbox changes. Like [`Self::watch`], this replaces

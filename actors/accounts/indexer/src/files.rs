@@ -33,7 +33,7 @@ const EMAILS: &str = "emails";
 pub(crate) struct IndexFiles {
     root: Arc<Path>,
     /// The store, which has the encryption key if the blocks are encrypted.
-    store: Store,
+    pub(crate) store: Store,
     pub(crate) opened: Arc<OpenedParts>,
     has_reported: Arc<AtomicBool>,
 }
@@ -129,8 +129,7 @@ impl IndexFiles {
     }
 
     pub(crate) fn write(&self, owner: Owner, number: u32, block: &Block) -> io::Result<()> {
-        let directory = self.directory(owner);
-        DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+        let directory = self.create_directory(owner)?;
         let unfinished = directory.join(UNFINISHED);
 
         let clear = block.encode();
@@ -157,8 +156,7 @@ impl IndexFiles {
             return Ok(());
         }
 
-        let directory = self.directory(owner);
-        DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+        let directory = self.create_directory(owner)?;
         fs::write(directory.join(UNFINISHED), content)?;
         fs::rename(directory.join(UNFINISHED), directory.join(EMAILS))
     }
@@ -195,6 +193,13 @@ impl IndexFiles {
     pub(crate) fn remove_tenant(&self, tenant: TenantId) -> io::Result<()> {
         let mut owners = self.owners()?.into_iter().filter(|owner| owner.0 == tenant);
         owners.try_for_each(|owner| self.remove_all(owner))
+    }
+
+    /// Makes the directory of an account's index, from when on each round updates that index.
+    pub(crate) fn create_directory(&self, owner: Owner) -> io::Result<PathBuf> {
+        let directory = self.directory(owner);
+        DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+        Ok(directory)
     }
 
     pub(crate) fn directory(&self, (tenant, account): Owner) -> PathBuf {

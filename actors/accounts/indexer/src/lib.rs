@@ -1,4 +1,5 @@
-//! The indexer: keeps the search index of the accounts that have searched, or use a webmail, up to date.
+//! The indexer: builds the search index of accounts that have searched, and in idle time that of large accounts that were imported or
+//! are in use. It keeps all of them up to date.
 //!
 //! Supervised by `/store` (permanent). Its death loses nothing: searches open the messages that are not in the index, and ask
 //! for an update again. It has no part in deliveries, and uses half of one thread at most.
@@ -6,28 +7,38 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod files;
+mod imports;
+mod load;
 mod nodes;
 mod opened;
 mod operation;
 mod sealed;
+mod unasked;
 mod update;
+mod work;
 
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::HashSet,
     io,
     path::Path,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use message::{AccountId, TenantId, mailbox::ModSeq};
+use message::{AccountId, TenantId};
+use parking_lot::Mutex;
 use runtime::{blocking_pool::BlockingPool, node::Node};
 use search::{BlockMatches, TextKey};
-use store::{key::mailbox::MailboxKey, read::directory::account_state, store::Store};
-use supervision::{Actor, ActorError, Address, Child, Context, Reply, Restart, Timer, child};
+use store::{key::mailbox::MailboxKey, store::Store};
+use supervision::{Actor, ActorError, Address, Child, Context, Reply, Restart, Tasks, Timer, child};
 
-pub use self::operation::{MailboxReindex, erase, erase_account};
-use self::{files::IndexFiles, nodes::IndexNodes, update::Update};
+pub use self::operation::{MailboxReindex, erase, erase_account, note_import};
+use self::{
+    files::IndexFiles,
+    load::Load,
+    nodes::IndexNodes,
+    work::{Occasion, Work},
+};
 
 /// How often new messages are added to all indexes, and deleted ones removed.
 const INTERVAL: Duration = Duration::from_secs(60 * 60);
@@ -37,12 +48,16 @@ const FIRST_ROUND: Duration = Duration::from_secs(5 * 60);
 /// The account that an index belongs to.
 type Owner = (TenantId, AccountId);
 
+/// The accounts that clients have used since the last round.
+type UsedAccounts = Arc<Mutex<HashSet<AccountId>>>;
+
 /// The search index of all accounts.
 #[derive(Clone)]
 pub struct SearchIndex {
     files: IndexFiles,
     indexer: Address<Msg>,
     nodes: Option<Arc<IndexNodes>>,
+    used: UsedAccounts,
 }
 
 impl SearchIndex {
@@ -60,7 +75,8 @@ impl SearchIndex {
 
     fn among(nodes: Option<Arc<IndexNodes>>, store: &Store, data: &Path) -> (Child, Self) {
         let files = IndexFiles::new(store, data);
-        let args = (store.clone(), files.clone(), nodes.clone());
+        let used = UsedAccounts::default();
+        let args = (store.clone(), files.clone(), nodes.clone(), Arc::clone(&used));
         let (child, indexer) = child::<Indexer>("indexer", Restart::Permanent, move |_| args.clone());
         if let Some(nodes) = &nodes {
             nodes.serve(files.clone(), indexer.clone());
@@ -71,6 +87,7 @@ impl SearchIndex {
                 files,
                 indexer,
                 nodes,
+                used,
             },
         )
     }
@@ -121,11 +138,38 @@ impl SearchIndex {
         }
         let _ = self.indexer.cast(Msg::Update(owner));
     }
+
+    /// Like [`Self::expect_search`], but cheap enough for every `SELECT`: it looks at an account once in a round. Blocks.
+    #[doc(hidden)]
+    pub fn note_use(&self, tenant: TenantId, account: AccountId) {
+        let is_first_use = self.used.lock().insert(account);
+        if is_first_use {
+            self.expect_search(tenant, account);
+        }
+    }
+
+    /// Says that a client reads an account's mail. If the account deserves an index, that is built in idle time. Blocks.
+    #[doc(hidden)]
+    pub fn expect_search(&self, tenant: TenantId, account: AccountId) {
+        let owner = (tenant, account);
+        if unasked::messages_if_deserving(&self.files.store, owner).is_none() {
+            return;
+        }
+
+        if let Some(nodes) = &self.nodes
+            && let Some(holder) = nodes.other_holder(account)
+        {
+            return nodes.expect_search(holder, owner);
+        }
+        let _ = self.indexer.cast(Msg::ExpectSearch(owner, Occasion::Use));
+    }
 }
 
 enum Msg {
-    /// Update an account's index: a search has met messages that are not in the index, or a search is expected.
+    /// Update an account's index: a search has met messages that are not in the index.
     Update(Owner),
+    /// Build an account's index in idle time, if the account deserves one.
+    ExpectSearch(Owner, Occasion),
     /// Write an account's sorted list of emails to its file. The function encodes the list.
     SaveEmails(Owner, Box<dyn FnOnce() -> io::Result<Vec<u8>> + Send>),
     /// Delete an account's index, reply to the caller, and then build the index again.
@@ -146,37 +190,40 @@ struct State {
     /// The indexer's own thread. Indexing does not use the thread pool for reads, because deliveries wait for that pool.
     thread: BlockingPool,
     work: Work,
+    used: UsedAccounts,
+    load: Load,
     round: Timer,
     /// The timer for the next step of indexing. `None` when there is no work.
     step: Option<Timer>,
-}
-
-#[derive(Default)]
-struct Work {
-    nodes: Option<Arc<IndexNodes>>,
-    waiting: VecDeque<Owner>,
-    current: Option<Update>,
-    /// The MODSEQ of each account at its last complete update.
-    updated: HashMap<Owner, ModSeq>,
+    /// The task that watches for imports.
+    _tasks: Tasks,
 }
 
 impl Actor for Indexer {
     const CLASS: &'static str = "indexer";
     type Msg = Msg;
-    type Args = (Store, IndexFiles, Option<Arc<IndexNodes>>);
+    type Args = (Store, IndexFiles, Option<Arc<IndexNodes>>, UsedAccounts);
     type State = State;
 
-    async fn pre_start(ctx: &Context<Msg>, (store, files, nodes): Self::Args) -> Result<State, ActorError> {
+    async fn pre_start(
+        ctx: &Context<Msg>,
+        (store, files, nodes, used): Self::Args,
+    ) -> Result<State, ActorError> {
+        let mut tasks = ctx.tasks();
+        tasks.spawn("imports", imports::watch(store.changes(), ctx.address()));
+        // An indexer that has crashed may not have got to these accounts.
+        used.lock().clear();
+
         Ok(State {
             store,
             files,
             thread: BlockingPool::new(1),
-            work: Work {
-                nodes,
-                ..Work::default()
-            },
+            work: Work::new(nodes),
+            used,
+            load: Load::of_this_process(),
             round: ctx.after(FIRST_ROUND, Msg::Round),
             step: None,
+            _tasks: tasks,
         })
     }
 
@@ -184,6 +231,12 @@ impl Actor for Indexer {
         let started = Instant::now();
         match msg {
             Msg::Update(owner) => state.work.request(owner),
+            Msg::ExpectSearch(owner, occasion) => {
+                let planned = state
+                    .run(move |work, store, files| work.expect_search(store, files, owner, occasion))
+                    .await?;
+                state.files.report(planned);
+            }
             Msg::SaveEmails(owner, encode) => {
                 let written = state
                     .run(move |_, _, files| files.write_emails(owner, &encode()?))
@@ -191,27 +244,38 @@ impl Actor for Indexer {
                 state.files.report(written);
             }
             Msg::Rebuild(owner, reply) => {
-                state.work.current.take_if(|update| update.owner == owner);
+                state.work.cancel(|other| other == owner);
                 reply.send(state.run(move |_, _, files| files.remove_all(owner)).await?);
                 state.work.request(owner);
             }
             Msg::Erase(tenant, reply) => {
-                state.work.current.take_if(|update| update.owner.0 == tenant);
+                state.work.cancel(|other| other.0 == tenant);
                 reply.send(state.run(move |_, _, files| files.remove_tenant(tenant)).await?);
             }
             Msg::Round => {
                 state.round = ctx.after(INTERVAL, Msg::Round);
+                state.used.lock().clear();
                 state.files.report_again();
                 let begun = state.run(|work, _, files| work.begin_round(files)).await?;
                 state.files.report(begun);
             }
-            Msg::Step => {
+            Msg::Step if state.work.has_urgent_work() => {
                 state.step = None;
                 let stepped = state.run(Work::step).await?;
                 state.files.report(stepped);
             }
+            Msg::Step => {
+                state.step = None;
+                if state.load.is_idle() {
+                    let stepped = state.run(Work::idle_step).await?;
+                    state.files.report(stepped);
+                } else if state.work.has_idle_work() {
+                    state.step = Some(ctx.after(load::WINDOW, Msg::Step));
+                }
+            }
         }
-        if state.step.is_none() && !state.work.is_done() {
+
+        if state.step.is_none() && (state.work.has_urgent_work() || state.work.has_idle_work()) {
             state.step = Some(ctx.after(started.elapsed(), Msg::Step));
         }
         Ok(())
@@ -228,69 +292,16 @@ impl State {
             self.store.clone(),
             self.files.clone(),
         );
-        let result;
-        (result, self.work) = self
-            .thread
-            .run(move || (task(&mut work, &store, &files), work))
-            .await?;
+        let measured = move || {
+            let before = load::thread_time();
+            let result = task(&mut work, &store, &files);
+            (result, work, load::thread_time().saturating_sub(before))
+        };
+
+        let (result, work, cpu_time) = self.thread.run(measured).await?;
+        self.work = work;
+        self.load.discount(cpu_time);
         Ok(result)
-    }
-}
-
-impl Work {
-    fn request(&mut self, owner: Owner) {
-        self.updated.remove(&owner);
-        if !self.waiting.contains(&owner) {
-            self.waiting.push_back(owner);
-        }
-    }
-
-    fn begin_round(&mut self, files: &IndexFiles) -> io::Result<()> {
-        files.opened.clear();
-        let mut owners = files.owners()?;
-        for owner in &self.waiting {
-            owners.remove(owner);
-        }
-        self.waiting.extend(owners);
-        Ok(())
-    }
-
-    fn is_done(&self) -> bool {
-        self.current.is_none() && self.waiting.is_empty()
-    }
-
-    /// Does one step of indexing: updates one block of the current account's index, or begins with the next account.
-    fn step(&mut self, store: &Store, files: &IndexFiles) -> io::Result<()> {
-        if let Some(mut update) = self.current.take() {
-            if update.step(store, files)?.is_continue() {
-                self.current = Some(update);
-            } else if !self.waiting.contains(&update.owner) {
-                self.updated.insert(update.owner, update.modseq);
-            }
-        } else if let Some(owner) = self.waiting.pop_front() {
-            // The outage is reported elsewhere, and the next round or search comes back to the account.
-            if !store.is_available(owner.0) {
-                return Ok(());
-            }
-
-            let view = store.snapshot();
-            let Some(account) = account_state(&view, owner.0, owner.1).map_err(io::Error::other)? else {
-                self.updated.remove(&owner);
-                return files.remove_all(owner);
-            };
-            if self
-                .nodes
-                .as_ref()
-                .is_some_and(|nodes| nodes.other_holder(owner.1).is_some())
-            {
-                self.updated.remove(&owner);
-                return files.remove_blocks(owner);
-            }
-            if self.updated.get(&owner) != Some(&account.modseq) {
-                self.current = Some(Update::begin(&view, files, owner, account.modseq)?);
-            }
-        }
-        Ok(())
     }
 }
 

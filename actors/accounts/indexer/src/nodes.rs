@@ -20,10 +20,11 @@ use serde::{Deserialize, Serialize};
 use supervision::Address;
 use tokio::runtime::Handle;
 
-use crate::{Msg, Owner, files::IndexFiles};
+use crate::{Msg, Owner, files::IndexFiles, work::Occasion};
 
 const SEARCH: &str = "index search";
 const UPDATE: &str = "index update";
+const EXPECT_SEARCH: &str = "index in idle time";
 const REMOVE: &str = "index removal";
 
 const SEARCH_LIMIT: Duration = Duration::from_secs(2);
@@ -95,6 +96,10 @@ impl IndexNodes {
         self.node.serve(UPDATE, move |owner: Owner| {
             ready(updater.cast(Msg::Update(owner)).is_ok())
         });
+        let planner = indexer.clone();
+        self.node.serve(EXPECT_SEARCH, move |owner: Owner| {
+            ready(planner.cast(Msg::ExpectSearch(owner, Occasion::Use)).is_ok())
+        });
         self.node
             .serve(REMOVE, move |removal: Removal| removal.run(indexer.clone()));
     }
@@ -156,13 +161,22 @@ impl IndexNodes {
 
     /// Asks the node that holds an account's index to update it, without waiting. If the request is lost, the next search asks again.
     pub(crate) fn request_update(&self, holder: NodeId, owner: Owner) {
+        self.tell(holder, UPDATE, owner);
+    }
+
+    /// Tells the node that holds an account's index that the account is in use. Nodes of version 1.1 refuse this request.
+    pub(crate) fn expect_search(&self, holder: NodeId, owner: Owner) {
+        self.tell(holder, EXPECT_SEARCH, owner);
+    }
+
+    fn tell(&self, holder: NodeId, request: &'static str, owner: Owner) {
         let node = self.node.clone();
         #[expect(
             clippy::disallowed_methods,
-            reason = "the request outlives the search that makes it, and has a time limit"
+            reason = "the request outlives the command that makes it, and has a time limit"
         )]
         self.runtime
-            .spawn(async move { drop(node.ask::<bool>(holder, UPDATE, &owner, SEARCH_LIMIT).await) });
+            .spawn(async move { drop(node.ask::<bool>(holder, request, &owner, SEARCH_LIMIT).await) });
     }
 
     /// Asks all other nodes to delete indexes, since any of them may have held one. Returns how many have not answered.

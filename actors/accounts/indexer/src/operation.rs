@@ -1,12 +1,15 @@
-//! The operation `mailbox reindex`, and the part of the index in `tenant erase`.
+//! The operation `mailbox reindex`, and the part of the index in imports and in `tenant erase`.
 
-use message::{EmailAddress, TenantId};
+use std::path::Path;
+
+use message::{AccountId, EmailAddress, TenantId};
 use operation_schema::{Problem, Server, Spec};
 use runtime::admin::{AdminContext, Arg, Call, Changed, Operation};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use store::store::Store;
 
-use crate::{SearchIndex, files::IndexFiles, nodes::Removal};
+use crate::{SearchIndex, files::IndexFiles, nodes::Removal, unasked};
 
 /// Delete the search index of an account and build it again in the background
 #[derive(Deserialize, JsonSchema)]
@@ -48,6 +51,17 @@ impl SearchIndex {
     }
 }
 
+/// Records in the data directory that an account into which mail was imported is to get an index, if it deserves one. A server that
+/// has not seen the import, because it was stopped, then builds the index after its first round. Blocks.
+#[doc(hidden)]
+pub fn note_import(store: &Store, data: &Path, tenant: TenantId, account: AccountId) {
+    let owner = (tenant, account);
+    if unasked::messages_if_deserving(store, owner).is_some() {
+        let files = IndexFiles::new(store, data);
+        files.report(files.create_directory(owner).map(drop));
+    }
+}
+
 /// Deletes the indexes of a tenant whose accounts are deleted.
 ///
 /// # Errors
@@ -68,7 +82,7 @@ pub async fn erase(context: &AdminContext, tenant: TenantId) -> Result<(), Probl
 pub async fn erase_account(
     context: &AdminContext,
     tenant: TenantId,
-    account: message::AccountId,
+    account: AccountId,
 ) -> Result<(), Problem> {
     let owner = (tenant, account);
     if let Ok(index) = context.service::<SearchIndex>() {

@@ -4,7 +4,8 @@ use fixture::Fixture;
 use message::mailbox::Uid;
 use search::{Document, Scope};
 use store::{
-    command::{Append, Command, Expunge},
+    command::{Append, Command, Expunge, ImportMessages, NewMessage},
+    feed::Feed,
     options::Options,
     read::mailbox,
     record::{mailbox::Parsed, spool::RecipientNumber},
@@ -19,7 +20,7 @@ struct Bench {
     owner: Owner,
     work: Work,
     documents: Vec<Document>,
-    _data: TempDir,
+    data: TempDir,
 }
 
 impl Bench {
@@ -37,7 +38,7 @@ impl Bench {
             fixture,
             work: Work::default(),
             documents: Vec::new(),
-            _data: data,
+            data,
         };
         for body in bodies {
             bench.deliver(body).await;
@@ -73,6 +74,84 @@ impl Bench {
         self.documents.push(update::document(&row));
     }
 
+    /// Stores messages with the word "imported", as an import does.
+    async fn import(&mut self, count: usize) {
+        let fixture = &self.fixture;
+        let mut messages = Vec::new();
+        for _ in 0..count {
+            let mut writer = fixture.store.blob_writer(self.owner.0, fixture.ids.id());
+            writer.push(b"\r\nimported\r\n").await.unwrap();
+            messages.push(NewMessage {
+                blob: Arc::new(writer.seal_pending()),
+                flags: Default::default(),
+                internal_date: fixture.clock.timestamp(),
+                thread: None,
+                parsed: Parsed::Not,
+                summary: None,
+            });
+        }
+        for batch in messages.chunks(100) {
+            let import = ImportMessages {
+                mailbox: fixture.inbox,
+                messages: batch.to_vec(),
+                replace: None,
+            };
+            fixture.propose(Command::ImportMessages(import)).await.unwrap();
+        }
+
+        self.documents.clear();
+        let view = fixture.store.snapshot();
+        let listed = mailbox::each_message(&view, fixture.inbox, mailbox::ALL_UIDS, |_, row| {
+            self.documents.push(update::document(&row));
+        });
+        listed.unwrap();
+    }
+
+    fn expect_search(&mut self, occasion: Occasion) {
+        let store = &self.fixture.store;
+        self.work
+            .expect_search(store, &self.files, self.owner, occasion)
+            .unwrap();
+    }
+
+    /// Takes this many steps of the work for idle time.
+    fn idle(&mut self, steps: usize) {
+        for _ in 0..steps {
+            self.work.idle_step(&self.fixture.store, &self.files).unwrap();
+        }
+    }
+
+    fn finish_idle_work(&mut self) {
+        while self.work.has_idle_work() {
+            self.idle(1);
+        }
+    }
+
+    /// How many messages the index finds for the word "imported".
+    fn indexed(&self) -> usize {
+        let keys = [TextKey::new(Scope::Body, "imported")];
+        let mut found = 0;
+        for documents in self.documents.chunk_by(|one, other| one.block() == other.block()) {
+            let matches = self
+                .files
+                .search(self.owner, documents[0].block(), &keys)
+                .unwrap_or_default();
+            found += documents
+                .iter()
+                .filter(|document| matches.get(**document, 0) == Some(true))
+                .count();
+        }
+        found
+    }
+
+    fn set_reserve(&self, reserve_octets: u64) {
+        let store = &self.fixture.store;
+        store.configure(&Options {
+            reserve_octets,
+            ..store.options()
+        });
+    }
+
     async fn expunge(&self, uid: u32) {
         let expunge = Expunge {
             mailbox: self.fixture.inbox,
@@ -89,7 +168,7 @@ impl Bench {
 
     fn round(&mut self) {
         self.work.begin_round(&self.files).unwrap();
-        while !self.work.is_done() {
+        while self.work.has_urgent_work() {
             self.work.step(&self.fixture.store, &self.files).unwrap();
         }
     }
@@ -174,13 +253,115 @@ async fn only_deletes_on_a_nearly_full_disk() {
     let mut bench = Bench::new(&["apple"]).await;
     bench.update();
     bench.deliver("pear").await;
-    bench.fixture.store.configure(&Options {
-        reserve_octets: 1 << 60,
-        ..bench.fixture.store.options()
-    });
+    bench.set_reserve(1 << 60);
     bench.update();
     assert_eq!(bench.search("apple"), "y?");
     bench.expunge(1).await;
     bench.round();
     assert!(!bench.file().exists());
+}
+
+#[tokio::test]
+async fn only_a_large_account_is_indexed_unasked_and_only_in_idle_time() {
+    let mut bench = Bench::new(&[]).await;
+    bench.import(999).await;
+    bench.expect_search(Occasion::Import);
+    bench.expect_search(Occasion::Use);
+    assert!(!bench.work.has_idle_work());
+    assert!(bench.files.owners().unwrap().is_empty());
+
+    bench.import(1).await;
+    bench.expect_search(Occasion::Use);
+    assert!(!bench.work.has_urgent_work());
+    bench.finish_idle_work();
+    assert_eq!(bench.indexed(), 1000);
+
+    // After a restart, the use of an account with an index causes no work. A further import does.
+    bench.work = Work::default();
+    bench.expect_search(Occasion::Use);
+    assert!(!bench.work.has_idle_work());
+    bench.import(10).await;
+    bench.expect_search(Occasion::Import);
+    bench.finish_idle_work();
+    assert_eq!(bench.indexed(), 1010);
+}
+
+#[tokio::test]
+async fn a_round_resumes_a_build_and_leaves_most_of_it_to_idle_time() {
+    let mut bench = Bench::new(&[]).await;
+    bench.import(3 * 512 + 1).await;
+    note_import(
+        &bench.fixture.store,
+        bench.data.path(),
+        bench.owner.0,
+        bench.owner.1,
+    );
+
+    bench.round();
+    assert_eq!(Vec::from_iter(bench.files.blocks(bench.owner).unwrap()), [2, 3]);
+    assert!(bench.work.has_idle_work());
+
+    // After a restart, the use of the account resumes the build, too.
+    bench.work = Work::default();
+    bench.expect_search(Occasion::Use);
+    bench.finish_idle_work();
+    assert_eq!(bench.indexed(), 3 * 512 + 1);
+}
+
+#[tokio::test]
+async fn a_paused_build_does_not_undo_a_later_update() {
+    let mut bench = Bench::new(&[]).await;
+    bench.import(1000).await;
+    bench.expect_search(Occasion::Import);
+    bench.idle(1);
+
+    bench.import(1).await;
+    bench.update();
+    bench.finish_idle_work();
+    assert_eq!(bench.indexed(), 1001);
+}
+
+#[tokio::test]
+async fn an_unasked_index_waits_for_room_on_the_disk() {
+    let mut bench = Bench::new(&[]).await;
+    bench.import(3 * 512).await;
+    bench.set_reserve(1 << 60);
+    bench.expect_search(Occasion::Import);
+    bench.finish_idle_work();
+    bench.round();
+    bench.finish_idle_work();
+    assert_eq!(bench.indexed(), 0);
+
+    bench.set_reserve(0);
+    bench.round();
+    bench.finish_idle_work();
+    assert_eq!(bench.indexed(), 3 * 512);
+}
+
+#[tokio::test]
+async fn an_import_is_noticed_when_it_ends_and_deliveries_are_not() {
+    let mut bench = Bench::new(&[]).await;
+    let mut changes = bench.fixture.store.changes();
+    let mut imports = imports::Imports::default();
+    let mut ended_at = |now| {
+        while let Some(Feed::Committed(group)) = changes.ready() {
+            for committed in group.iter() {
+                imports.count(&committed.changes);
+            }
+        }
+        imports.take_ended(now)
+    };
+    let start = tokio::time::Instant::now();
+    let later = start + Duration::from_secs(3600);
+
+    bench.import(imports::MIN_MESSAGES as usize - 1).await;
+    bench.deliver("delivered").await;
+    assert_eq!(ended_at(later), []);
+
+    bench.import(1).await;
+    assert_eq!(ended_at(start), []);
+    assert_eq!(ended_at(later), [bench.owner]);
+
+    bench.import(1).await;
+    assert_eq!(ended_at(later), []);
 }

@@ -1,7 +1,7 @@
 //! An update of one account's index: each block is compared with the messages in the store, and rewritten if they differ.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     ops::ControlFlow,
     panic::{AssertUnwindSafe, catch_unwind},
@@ -38,6 +38,8 @@ pub(crate) struct Update {
     pub(crate) owner: Owner,
     /// The account's MODSEQ at the time when its messages were listed.
     pub(crate) modseq: ModSeq,
+    /// Whether [`Self::limit_new_blocks`] has left blocks out.
+    pub(crate) is_partial: bool,
     /// The index blocks that are still to be updated, by number, each with its messages.
     blocks: BTreeMap<u32, Vec<(Document, MailboxId, Uid)>>,
 }
@@ -62,8 +64,20 @@ impl Update {
         Ok(Self {
             owner,
             modseq,
+            is_partial: false,
             blocks,
         })
+    }
+
+    /// Of the blocks that are not `built` yet, leaves out all but the newest `limit`.
+    pub(crate) fn limit_new_blocks(&mut self, built: &BTreeSet<u32>, limit: usize) {
+        let missing = self.blocks.keys().filter(|number| !built.contains(number));
+        let left_out = Vec::from_iter(missing.rev().skip(limit).copied());
+
+        self.is_partial = !left_out.is_empty();
+        for number in left_out {
+            self.blocks.remove(&number);
+        }
     }
 
     /// Updates the newest of the index blocks that are still to be updated.

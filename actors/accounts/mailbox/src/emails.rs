@@ -53,14 +53,6 @@ pub struct Emails {
     pub snapshot: View,
 }
 
-/// Whether a search index may be built before anybody searches. It may not if that would download all mail from a bucket, or would
-/// write the words of mail in plaintext although the bodies are encrypted.
-fn may_index_unasked(store: &Store, view: &View) -> bool {
-    let would_reveal_nothing =
-        matches!(view.is_encrypted(), Ok(false)) || matches!(view.is_sealed(), Ok(true));
-    would_reveal_nothing && store.bucket().is_none()
-}
-
 impl Emails {
     /// The current emails of `owner` that `user` may read. Blocks.
     pub fn current(
@@ -117,9 +109,8 @@ impl Emails {
         if let Some(files) = files
             && rows_before < MIN_ROWS_FOR_SEARCH_INDEX
             && index.rows.len() >= MIN_ROWS_FOR_SEARCH_INDEX
-            && may_index_unasked(store, &snapshot)
         {
-            files.request_update_of(tenant, owner);
+            files.expect_search(tenant, owner);
         }
         if let Some(files) = files
             && index.rows.len() >= MIN_SAVED_ROWS

@@ -118,6 +118,7 @@ where
     // Take the lock before the audit log is written: by then the last batch of an interrupted import is committed, too.
     let lock = lock_account(context, id).await?;
     let node = context.node.clone();
+    let data = context.config().server.data.clone();
     let output = call.output.clone();
     let is_dry_run = call.is_dry_run;
     let credential = RequestCredential::of_caller(context, &call.caller, Purpose::Deferred)?;
@@ -137,6 +138,8 @@ where
         });
 
         if result.is_ok() && importer.report.copied > 0 && !is_dry_run {
+            indexer::note_import(&node.store, &data, tenant, id);
+
             let model = ModelKey { tenant, account: id };
             if let Err(why) = Handle::current().block_on(spam::learn_from_mailboxes(&node, model)) {
                 importer.report.note(format!(

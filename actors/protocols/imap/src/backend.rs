@@ -489,6 +489,12 @@ impl Backend for StoreBackend {
             .map_err(unavailable)
     }
 
+    fn note_selection(&self, mailbox: MailboxRef) {
+        if let Some((tenant, _)) = self.user {
+            self.parts.index.note_use(tenant, mailbox.owner);
+        }
+    }
+
     fn recent(&self, mailbox: MailboxRef, claimed: u32) -> Result<u32> {
         if is_empty_inbox(mailbox) {
             return Ok(0);

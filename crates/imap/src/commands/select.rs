@@ -106,6 +106,7 @@ fn open_mailbox(
     });
 
     let view = cx.selected_view()?;
+    cx.backend.note_selection(mailbox);
     cx.report_new_messages(&view)?;
     let counters = view.counters;
     let selected = cx.session.require_selected()?;
