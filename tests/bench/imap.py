@@ -46,11 +46,15 @@ class Session(Connection):
         self.until(rb"\* \d+ EXISTS")
 
 
-def literal(number):
+def message(number):
     lines = [" ".join(random.choices(WORDS, k=9)) for _ in range(70)]
     text = f"From: Sender <s{number % 99}@example.net>\r\nTo: u0@bench.test\r\nMessage-ID: <{number}@example.net>\r\n"
     text += f"Date: Mon, 1 Jan 2024 12:00:00 +0000\r\nSubject: {lines.pop()}\r\n\r\n" + "\r\n".join(lines)
-    return f"{{4096+}}\r\n{text[:4094]}\r\n"
+    return f"{text[:4094]}\r\n"
+
+
+def literal(number):
+    return f"{{4096+}}\r\n{message(number)}"
 
 
 def commands(server):
@@ -67,15 +71,14 @@ def commands(server):
 
 
 def listing(server):
-    """One mailbox with 10,000 messages. The first search makes Angarium build its index."""
+    """One mailbox with 10,000 messages."""
     session = Session(server)
     before = server.settle()
     session.fill("INBOX", 10_000)
-    # Some servers index new mail in the background, and would not find it before.
-    server.settle(1)
+    # Some servers index new mail in the background. Angarium begins when no APPEND has come for a second.
+    server.settle(2)
     session.ask("SELECT INBOX")
     yield "the first SEARCH BODY, ms", milliseconds(session.ask, "SEARCH BODY absentword")
-    # The indexer pauses between its steps.
     yield "CPU time of the APPENDs, that search and any indexing, s", (server.settle(2) - before) / 1000
     for name, command in {
         "FETCH FLAGS": "FETCH 1:* (FLAGS)",

@@ -9,6 +9,7 @@ import collections
 import os
 import pathlib
 import re
+import shutil
 import signal
 import subprocess
 import time
@@ -32,7 +33,10 @@ PARTS = {
 
 
 def fill_inbox(server):
+    """Leaves the account without a search index."""
     imap.Session(server).fill("INBOX", 10_000)
+    server.settle(2)
+    shutil.rmtree(server.server.data / "search", ignore_errors=True)
 
 
 def search_once(server):

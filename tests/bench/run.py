@@ -75,6 +75,7 @@ COMMANDS = {
     "day": 'python3 tests/bench/day "$ANGARIUM"',
     "restart": 'tests/bench/restart.py "$ANGARIUM" --rounds 5 --compare',
     "second_start": 'tests/bench/second_start.py "$ANGARIUM"',
+    "first_search": 'tests/bench/first_search.py "$ANGARIUM"',
     "io_uring": 'tests/bench/io_uring.py "$ANGARIUM"',
     "scale": 'tests/bench/scale.py "$ANGARIUM"',
     "remote": 'tests/bench/remote_storage.py "$ANGARIUM"',
