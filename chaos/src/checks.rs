@@ -234,8 +234,8 @@ async fn read_mailbox(
 pub(crate) fn memory_limit(config: &Config) -> u64 {
     /// The program, its threads and its runtime. A debug build of a fresh server has half.
     const PROGRAM: u64 = 48 << 20;
-    /// The memtables of the engine, 43 MiB over all keyspaces, and as much again while
-    /// full ones are written out.
+    /// The memtables of the engine, 35 MiB over all keyspaces plus their overhead, and as much again while full ones are written
+    /// out.
     const TABLES: u64 = 2 * (43 << 20);
     /// An idle connection under TLS.
     const CONNECTION: u64 = 32 << 10;

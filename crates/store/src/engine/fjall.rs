@@ -1,6 +1,7 @@
 //! The storage engine on the local disk: a database of fjall, an LSM tree with a journal (write-ahead log).
 //!
-//! fjall fixes the options of a keyspace when it creates the keyspace. So changing a constant here affects only new stores.
+//! fjall fixes the options of a keyspace when it creates the keyspace. So changing a constant here affects only new stores. The
+//! exception is a lower size of a memtable, which the module `backpressure` enforces in older stores too.
 
 mod backpressure;
 pub(crate) mod files;
@@ -11,6 +12,7 @@ mod relocate;
 mod scrub;
 mod trees;
 mod values;
+mod versions;
 
 use std::{
     ops::ControlFlow,
@@ -27,7 +29,7 @@ use fjall::{
 };
 use parking_lot::Mutex;
 
-use self::{backpressure::Backpressure, relocate::Relocation, trees::Trees};
+use self::{backpressure::Backpressure, relocate::Relocation, trees::Trees, versions::OpenSnapshots};
 use super::{Compactions, DiskUse, Engine, Group, Snapshot, StoreError};
 use crate::{
     disk,
@@ -40,8 +42,12 @@ const WORKER_THREADS: usize = 1;
 /// When the journals exceed this many bytes, keyspaces are flushed so that the oldest journal can be deleted. This limits the
 /// replay after a crash. The value is the size of one journal, and the least that fjall allows.
 const MAX_JOURNALS_OCTETS: u64 = 64 << 20;
-/// The size in bytes of the memtable of a keyspace with small rows.
-const ROWS_MEMTABLE_OCTETS: u64 = 8 << 20;
+/// The size in bytes of the memtable of a keyspace with small rows. The memory that it takes is up to 60 % more than fjall counts.
+/// Rows of all keyspaces share the allocator's pages, so the process keeps much of that memory after a flush.
+const ROWS_MEMTABLE_OCTETS: u64 = 4 << 20;
+/// The size in bytes of the memtable for the records of mailboxes. New keys are spread over the whole keyspace, so a smaller
+/// memtable would make compactions rewrite the keyspace more often.
+const MAILBOX_MEMTABLE_OCTETS: u64 = 8 << 20;
 /// The size in bytes of the memtable for message chunks. A flush of 32 MiB delays commits by 50 ms, and a flush of 8 MiB by 20
 /// ms, at the same throughput.
 const BLOB_MEMTABLE_OCTETS: u64 = 8 << 20;
@@ -82,6 +88,7 @@ pub struct FjallEngine {
     backpressure: Backpressure,
     relocations: Relocations,
     trees: Arc<Trees>,
+    snapshots: OpenSnapshots,
     worker: Worker,
     /// The sequence number of the first batch whose write has failed. All later batches fail too.
     failed_batch: Mutex<Option<SeqNo>>,
@@ -137,6 +144,7 @@ impl FjallEngine {
             keyspaces,
             backpressure: Backpressure::default(),
             relocations,
+            snapshots: OpenSnapshots::default(),
             worker,
             failed_batch: Mutex::default(),
         })
@@ -171,7 +179,13 @@ impl FjallEngine {
         }
 
         self.backpressure.count_rotation_requests(&self.keyspaces);
+        self.drop_old_versions();
         Ok(())
+    }
+
+    /// Frees the memtables that were flushed, unless a snapshot is open.
+    fn drop_old_versions(&self) {
+        self.snapshots.drop_old_versions(&self.database, &self.keyspaces);
     }
 
     fn wait_for_worker(&self, limit: Duration) -> Result<bool, fjall::Error> {
@@ -224,7 +238,7 @@ impl Engine for FjallEngine {
     }
 
     fn snapshot(&self) -> Box<dyn Snapshot> {
-        self.trees.snapshot(Some(self.database.snapshot()))
+        self.trees.snapshot(Some(self.snapshots.open(&self.database)))
     }
 
     /// Starts to write the journal's dirty pages to the disk. This shortens the sync of the journal that fjall makes before each
@@ -406,9 +420,8 @@ const fn memtable_octets(space: Keyspace) -> u64 {
     match space {
         Keyspace::Meta => 1 << 20,
         Keyspace::Directory => 2 << 20,
-        Keyspace::Spool | Keyspace::Mailbox | Keyspace::Trail | Keyspace::Once | Keyspace::Summary => {
-            ROWS_MEMTABLE_OCTETS
-        }
+        Keyspace::Spool | Keyspace::Trail | Keyspace::Once | Keyspace::Summary => ROWS_MEMTABLE_OCTETS,
+        Keyspace::Mailbox => MAILBOX_MEMTABLE_OCTETS,
         Keyspace::Blob => BLOB_MEMTABLE_OCTETS,
     }
 }

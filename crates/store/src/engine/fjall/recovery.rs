@@ -246,8 +246,10 @@ impl SharedDatabase {
 
             let round = catch_unwind(AssertUnwindSafe(|| {
                 // If the database cannot be made writable, the error is ignored here, because the next write reports it.
-                if self.ensure_writable(writer).is_ok() {
+                if let Ok(engine) = self.ensure_writable(writer) {
                     writer.headroom.renew(&self.gauge);
+                    // Each write frees flushed memtables too, but an idle server writes nothing after its last flush.
+                    engine.drop_old_versions();
                 }
             }));
 

@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use lsm_tree::{AbstractTree as _, AnyTree, Guard as _, SeqNo, ValueType};
 
-use super::values;
+use super::{values, versions::CountedSnapshot};
 use crate::{
     engine::{Row, Scan, Snapshot, SpaceUse, StoreError},
     key::{Key, KeyRange, Keyspace, blob::CHUNKS},
@@ -29,7 +29,7 @@ struct TreesSnapshot {
     trees: Arc<Trees>,
     /// fjall's snapshot. `None` if the database was closed when the snapshot was taken, because a closed database does not
     /// change.
-    moment: Option<fjall::Snapshot>,
+    moment: Option<CountedSnapshot>,
 }
 
 impl Trees {
@@ -65,7 +65,7 @@ impl Trees {
         Ok(value.map(Bytes::from))
     }
 
-    pub(super) fn snapshot(self: &Arc<Self>, moment: Option<fjall::Snapshot>) -> Box<dyn Snapshot> {
+    pub(super) fn snapshot(self: &Arc<Self>, moment: Option<CountedSnapshot>) -> Box<dyn Snapshot> {
         let trees = Arc::clone(self);
         Box::new(TreesSnapshot { trees, moment })
     }
@@ -120,7 +120,7 @@ impl Trees {
 
 impl TreesSnapshot {
     fn seqno(&self) -> SeqNo {
-        self.moment.as_ref().map_or(SeqNo::MAX, fjall::Snapshot::seqno)
+        self.moment.as_ref().map_or(SeqNo::MAX, CountedSnapshot::seqno)
     }
 
     fn range(&self, range: &KeyRange) -> Box<dyn DoubleEndedIterator<Item = lsm_tree::IterGuardImpl> + Send> {
