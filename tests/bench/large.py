@@ -32,6 +32,7 @@ def stored(server):
     yield "rate while one mailbox is filled, messages/s", server.send(f"-s 200 -P -n {MESSAGES} -r {USERS[0]}")["rate"]
     assert server.delivered() == MESSAGES
     yield "memory (PSS), MiB", server.memory_mib()
+    yield "of that not from files, MiB", server.memory_mib("Pss_Anon")
     yield "size on disk, GiB", disk_gib(server)
     yield from compare(server, smtp.delivery)
     Load("smtp", server.ports["mx"], "-s 50 -D 1").result()
