@@ -1,10 +1,15 @@
 """Runs Angarium under Valgrind's tool Callgrind, which counts instructions and calls without hardware counters."""
 
 import collections
+import ctypes
 import dataclasses
+import errno
+import functools
 import os
 import pathlib
+import platform
 import re
+import struct
 import subprocess
 import time
 
@@ -75,8 +80,37 @@ def read_profile(path):
     return work
 
 
+@functools.cache
+def hide_auxiliary_vector():
+    """Makes prctl(PR_GET_AUXV) fail in this process and its children, as it does before Linux 6.4.
+
+    The crate rustix asks it for the address of the vDSO, which Valgrind 3.19 has unmapped, so the server would crash when it reads its
+    CPU time. After a failure, rustix reads /proc/self/auxv, which Valgrind corrects.
+    """
+    prctl_number = {"x86_64": 157, "aarch64": 167}[platform.machine()]
+    get_auxv, set_no_new_privileges, set_seccomp, filter_mode = 0x41555856, 38, 22, 2
+
+    # Each instruction of classic BPF has a code, how many instructions it skips if true and if false, and a constant. See seccomp(2).
+    load, compare, answer = 0x20, 0x15, 0x06
+    instructions = [
+        (load, 0, 0, 0),  # the number of the system call
+        (compare, 0, 3, prctl_number),
+        (load, 0, 0, 16),  # its first argument
+        (compare, 0, 1, get_auxv),
+        (answer, 0, 0, 0x0005_0000 | errno.EINVAL),  # SECCOMP_RET_ERRNO
+        (answer, 0, 0, 0x7FFF_0000),  # SECCOMP_RET_ALLOW
+    ]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *instruction) for instruction in instructions))
+    program = struct.pack("HP", len(instructions), ctypes.addressof(code))
+
+    prctl, zero = ctypes.CDLL(None).prctl, ctypes.c_ulong(0)
+    assert prctl(set_no_new_privileges, ctypes.c_ulong(1), zero, zero, zero) == 0
+    assert prctl(set_seccomp, ctypes.c_ulong(filter_mode), program, zero, zero) == 0, "the system does not allow a seccomp filter"
+
+
 class ServerInValgrind(Server):
     def serve(self):
+        hide_auxiliary_vector()
         directory = self.data.parent
         valgrind = ["valgrind", "--tool=callgrind", "--instr-atstart=no", "--separate-recs=1", "--trace-syscalls=yes"]
         valgrind += ["--compress-strings=no", "--compress-pos=no", "--dump-line=yes"]
@@ -84,7 +118,13 @@ class ServerInValgrind(Server):
 
         # With several workers, the instructions that they spend looking for tasks depend on the timing.
         self.serve_command = ["env", "TOKIO_WORKER_THREADS=1", *valgrind, *self.serve_command]
-        super().serve()
+        try:
+            super().serve()
+        except SystemExit as failure:
+            self.process.kill()
+            log = (directory / "valgrind").read_text(errors="replace").splitlines()
+            messages = [line for line in log if line and not line.startswith(("SYSCALL", " -->"))]
+            raise SystemExit("\n".join([str(failure), *messages[-40:]])) from None
 
 
 class CountedAngarium(Angarium):
