@@ -7,6 +7,7 @@ start takes 1 s or more.
 
 import argparse
 import pathlib
+import subprocess
 import sys
 import tempfile
 import time
@@ -25,10 +26,16 @@ SETTINGS = [
 ]
 
 
+def run(server, *words, input=""):
+    """Runs a command without a time limit: the first check of the passwords takes minutes on a CPU without SHA instructions."""
+    command = [server.program, *words, "--data", server.data]
+    return subprocess.run(command, input=input, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
 def import_accounts(server, count):
     rows = "".join(f"u{number}@bench.test,velvet anchor {number}\n" for number in range(count))
-    server.shell("domain", "add", "bench.test")
-    server.shell("account", "import", input="address,password\n" + rows)
+    run(server, "domain", "add", "bench.test")
+    run(server, "account", "import", input="address,password\n" + rows)
 
 
 def measure_start(server, title, seconds):
@@ -38,7 +45,7 @@ def measure_start(server, title, seconds):
     ready = cpu_ms_of(server.process.pid) / 1000
 
     time.sleep(seconds)
-    assert not any(check["name"] == "Placeholders" for check in server.shell("check", "routine")["checks"])
+    assert "Placeholders" not in run(server, "check", "routine")
     total = cpu_ms_of(server.process.pid) / 1000
 
     print(f"| {title} | {ready:.2f} | {total:.2f} |", flush=True)

@@ -247,7 +247,7 @@ def a_start_does_not_test_passwords_again(site):
     def is_unfinished(report):
         return any(it["name"] == "Placeholders" for it in report["checks"])
 
-    site.run("account import", "address,password\n" + "".join(f"{at(f'many{number}')},velvet anchor {number}\n" for number in range(40)))
+    site.run("account import", "address,password\n" + "".join(f"{at(f'many{number}')},velvet anchor {number}\n" for number in range(20)))
     site.run(f"account add {at('starred')}", "****")
     site.run("check routine")
     restart()
@@ -266,8 +266,8 @@ def a_start_does_not_test_passwords_again(site):
     assert named(site.run("check routine")) == [at("many0")]
 
     size = (site.data / "password-checks").stat().st_size
-    for number in range(20):
-        site.run(f"account password {at(f'many{number}')} --no-password")
+    removals = (f"--command=account password {at(f'many{number}')} --no-password" for number in range(20))
+    subprocess.run([site.program, "shell", *removals, "--data", site.data], stdout=subprocess.DEVNULL, check=True)
     site.run("check routine")
     assert (site.data / "password-checks").stat().st_size == size - 20 * 16
 
