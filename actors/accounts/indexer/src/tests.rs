@@ -325,7 +325,10 @@ async fn a_paused_build_does_not_undo_a_later_update() {
 async fn an_unasked_index_waits_for_room_on_the_disk() {
     let mut bench = Bench::new(&[]).await;
     bench.import(3 * 512).await;
-    bench.set_reserve(1 << 60);
+
+    // This leaves room for an index that a search asks for, but not for an unasked one.
+    let free = bench.fixture.store.statistics().free_octets.unwrap();
+    bench.set_reserve(free.saturating_sub(400 << 20));
     bench.expect_search(Occasion::Import);
     bench.finish_idle_work();
     bench.round();

@@ -212,7 +212,12 @@ impl Work {
             return Ok(Some(update));
         }
 
-        update.limit_new_blocks(&built, MAX_NEW_BLOCKS_IN_ROUND);
+        let new_blocks = if unasked::has_room(store) {
+            MAX_NEW_BLOCKS_IN_ROUND
+        } else {
+            0
+        };
+        update.limit_new_blocks(&built, new_blocks);
         if update.is_partial {
             self.idle.waiting.insert(owner);
         }
