@@ -21,6 +21,7 @@ use std::{
 use auth::PasswordHash;
 use message::AccountId;
 use runtime::file::read_file;
+use rustix::fs::OFlags;
 
 const FILE_NAME: &str = "password-checks";
 const FILE_MODE: u32 = 0o600;
@@ -154,13 +155,15 @@ impl Verdicts {
     }
 }
 
-/// Adds a digest to the file. It overwrites an incomplete last digest, which would otherwise shift all later ones.
+/// Adds a digest to the file. It overwrites an incomplete last digest, which would otherwise shift all later ones. A symbolic link is
+/// refused, so that no other file is damaged; the next rewrite replaces the link.
 fn append(path: &Path, digest: &Digest) -> io::Result<()> {
     let file = OpenOptions::new()
         .write(true)
         .create(true)
         .truncate(false)
         .mode(FILE_MODE)
+        .custom_flags(OFlags::NOFOLLOW.bits().cast_signed())
         .open(path)?;
 
     let length = file.metadata()?.len();
@@ -249,6 +252,20 @@ mod tests {
             found,
             [Some(Verdict::Placeholder), Some(Verdict::Clean), None, None]
         );
+    }
+
+    #[test]
+    fn the_target_of_a_symbolic_link_is_not_changed() {
+        let data = tempfile::tempdir().unwrap();
+        let target = data.path().join("other");
+        fs::write(&target, "text").unwrap();
+        std::os::unix::fs::symlink(&target, data.path().join(FILE_NAME)).unwrap();
+
+        let mut verdicts = Verdicts::load(data.path());
+        verdicts.insert(&test_of(1), Verdict::Clean);
+        verdicts.rewrite_if_needed();
+        assert_eq!(fs::read(&target).unwrap(), b"text");
+        assert_eq!(Verdicts::load(data.path()).get(&test_of(1)), Some(Verdict::Clean));
     }
 
     #[test]
