@@ -62,7 +62,7 @@ pub fn note_import(store: &Store, data: &Path, tenant: TenantId, account: Accoun
     }
 }
 
-/// Deletes the indexes of a tenant whose accounts are deleted.
+/// Deletes the indexes of a tenant whose accounts are deleted. Other members of a Raft cluster delete theirs within an hour.
 ///
 /// # Errors
 /// Fails when files cannot be deleted, or the indexer does not answer.
