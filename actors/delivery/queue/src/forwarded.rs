@@ -22,7 +22,7 @@ use store::{
     view::View,
 };
 
-use crate::provenance::{original_address, read_arrival};
+use crate::provenance::{is_reached_through_alias, original_address, read_arrival};
 
 /// The local address on whose behalf a message is forwarded, and the mechanism that forwards it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -266,16 +266,17 @@ fn forwarding_list(message: &SpoolMessage) -> Option<Forwarder> {
 /// The alias that forwards a message to a recipient. Returns `None` if the message goes to the very address that its sender wrote
 /// to.
 fn forwarding_alias(directory: &DirectorySnapshot, recipient: &SpoolRecipient) -> Option<Forwarder> {
+    if !matches!(recipient.route, Route::Forward { .. }) && !is_reached_through_alias(recipient) {
+        return None;
+    }
+
     let mut address = original_address(recipient);
-    match &recipient.route {
+    if let Route::Forward { return_path, .. } = &recipient.route
+        && return_path.domain() != address.domain()
+    {
         // The sender wrote to `<Postmaster>`, or to an alias of another tenant, in whose name this tenant must not send. The
         // postmaster of our own domain counts as the forwarder.
-        Route::Forward { return_path, .. } if return_path.domain() != address.domain() => {
-            address = EmailAddress::new(LocalPart::postmaster(), return_path.domain().clone()).ok()?;
-        }
-        Route::Forward { .. } => {}
-        _ if address.lookup_key() == recipient.address.lookup_key() => return None,
-        _ => {}
+        address = EmailAddress::new(LocalPart::postmaster(), return_path.domain().clone()).ok()?;
     }
 
     let kind = if directory.is_forwarding_path(&address) {

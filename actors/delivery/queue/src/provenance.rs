@@ -18,6 +18,20 @@ pub(crate) fn original_address(recipient: &SpoolRecipient) -> EmailAddress {
     EmailAddress::parse_utf8(&recipient.original).unwrap_or_else(|_| recipient.address.clone())
 }
 
+/// Whether the sender has written to another mailbox than the recipient's, which is then an alias.
+pub(crate) fn is_reached_through_alias(recipient: &SpoolRecipient) -> bool {
+    !is_spelled_as(&recipient.original, &recipient.address)
+        && original_address(recipient).lookup_key() != recipient.address.lookup_key()
+}
+
+/// Whether a text is the plain spelling of an address. That is the usual case, and needs no parsing.
+fn is_spelled_as(text: &str, address: &EmailAddress) -> bool {
+    let Some(domain) = address.domain().name() else {
+        return false;
+    };
+    !text.starts_with('"') && text.rsplit_once('@') == Some((address.local().as_str(), domain.as_str()))
+}
+
 /// Reads from a message's trail (delivery history) how the message came into the queue. Does blocking reads of the store.
 pub(crate) fn read_arrival(
     view: &View,
@@ -79,4 +93,31 @@ fn arrival_of_earliest_ancestor(
         }
     }
     Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plain_spelling_never_means_another_address() {
+        let texts = [
+            "ann@example.org",
+            "Ann@example.org",
+            "ann@Example.org",
+            "ann@[192.0.2.1]",
+            r#""ann"@example.org"#,
+            r#""\"ann\""@example.org"#,
+        ];
+        let parse = |text: &str| EmailAddress::parse_utf8(text).unwrap();
+        for text in texts {
+            for address in texts.map(parse) {
+                assert!(
+                    !is_spelled_as(text, &address) || parse(text) == address,
+                    "{text} {address}"
+                );
+            }
+        }
+        assert!(is_spelled_as("ann@example.org", &parse("ann@example.org")));
+    }
 }

@@ -33,7 +33,7 @@ use super::{Delivery, Outcome, detours::may_use_fallback};
 use crate::{
     attempt::Failure,
     forwarded::{Forwarder, find_forwarder},
-    provenance::{original_address, read_arrival},
+    provenance::{is_reached_through_alias, original_address, read_arrival},
     remote::{message_text::ReplacedFirstChunks, routing},
     schedule::must_wait,
     secret_links::has_secret_link,
@@ -301,8 +301,8 @@ fn is_caused_by_stranger(view: &View, tenant: TenantId, mail: &DueMail) -> bool 
 /// The alias through which mail from outside has reached a recipient. Returns `None` for submitted mail, and if the sender wrote to
 /// the recipient directly.
 fn forwarding_alias(message: &SpoolMessage, recipient: &SpoolRecipient) -> Option<String> {
-    if message.login.is_some() {
+    if message.login.is_some() || !is_reached_through_alias(recipient) {
         return None;
     }
-    Some(original_address(recipient).lookup_key()).filter(|named| *named != recipient.address.lookup_key())
+    Some(original_address(recipient).lookup_key())
 }
