@@ -136,12 +136,12 @@ KINDS = {"delivery": Delivery, "relay": Relay, "fetch": Fetch, "list": List}
 
 
 def typical(samples):
-    """The lower quartile for each function. Timers and races only add work, and fall into too few operations to count there."""
+    """The second lowest count of each function. Timers and races only add work, and on a slow machine they fall into most samples."""
     counters = {}
     for field in dataclasses.fields(Work):
         counts = [getattr(work, field.name) for work in samples]
-        quartiles = {name: sorted(count[name] for count in counts)[len(counts) // 4] for name in set().union(*counts)}
-        counters[field.name] = +collections.Counter(quartiles)
+        lowest = {name: sorted(count[name] for count in counts)[1] for name in set().union(*counts)}
+        counters[field.name] = +collections.Counter(lowest)
     return Work(**counters)
 
 
