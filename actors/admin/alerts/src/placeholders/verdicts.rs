@@ -155,15 +155,16 @@ impl Verdicts {
     }
 }
 
-/// Adds a digest to the file. It overwrites an incomplete last digest, which would otherwise shift all later ones. A symbolic link is
-/// refused, so that no other file is damaged; the next rewrite replaces the link.
+/// Adds a digest to the file. It overwrites an incomplete last digest, which would otherwise shift all later ones.
 fn append(path: &Path, digest: &Digest) -> io::Result<()> {
+    // Fail on a symbolic link, whose target would be damaged, and on a FIFO, which would block. The next rewrite replaces either.
+    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK;
     let file = OpenOptions::new()
         .write(true)
         .create(true)
         .truncate(false)
         .mode(FILE_MODE)
-        .custom_flags(OFlags::NOFOLLOW.bits().cast_signed())
+        .custom_flags(flags.bits().cast_signed())
         .open(path)?;
 
     let length = file.metadata()?.len();
