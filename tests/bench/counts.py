@@ -136,12 +136,16 @@ KINDS = {"delivery": Delivery, "relay": Relay, "fetch": Fetch, "list": List}
 
 
 def typical(samples):
-    """The second lowest count of each function. Timers and races only add work, and on a slow machine they fall into most samples."""
+    """The second lowest count of each function. Timers and races only add work, and on a slow machine they fall into most samples.
+
+    Timers rarely sync, so syncs have their median.
+    """
     counters = {}
     for field in dataclasses.fields(Work):
         counts = [getattr(work, field.name) for work in samples]
-        lowest = {name: sorted(count[name] for count in counts)[1] for name in set().union(*counts)}
-        counters[field.name] = +collections.Counter(lowest)
+        rank = len(counts) // 2 if field.name == "syncs" else 1
+        ranked = {name: sorted(count[name] for count in counts)[rank] for name in set().union(*counts)}
+        counters[field.name] = +collections.Counter(ranked)
     return Work(**counters)
 
 

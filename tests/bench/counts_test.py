@@ -6,7 +6,7 @@ import dataclasses
 import os
 import sys
 
-from counts import compare, growth, measure
+from counts import compare, growth, measure, typical
 
 from server import run_checks  # isort: skip (`counts` puts its directory on the path)
 
@@ -30,6 +30,7 @@ def one_more_sync_is_noticed(usual):
     assert usual.syncs.total() == 2, usual.syncs
     syncing = dataclasses.replace(usual, syncs=usual.syncs + collections.Counter(fsync=1))
     assert compare("with a sync", usual, syncing) == ["syncs"]
+    assert compare("with a sync in most operations", usual, typical([usual] * 7 + [syncing] * 8)) == ["syncs"]
 
 
 CHECKS = [the_same_program_passes, lines_in_the_log_are_noticed_and_named, one_more_sync_is_noticed]
