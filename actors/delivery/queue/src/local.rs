@@ -584,8 +584,12 @@ mod tests {
         while queue.cast(ready()).is_err() {
             tokio::task::yield_now().await;
         }
+
+        // The message goes into another store, so that the queue learns of it only by the notification. In the queue's own store,
+        // the read at the queue's start could find the message first.
+        let elsewhere = Fixture::new().await;
         let ahead = fixture.clock.timestamp() + LONGEST_RETRY / 2;
-        let accepted = fixture.accept(fixture.account, ahead, ahead).await;
+        let accepted = elsewhere.accept(elsewhere.account, ahead, ahead).await;
         queue.cast(Msg::Accepted(vec![accepted])).unwrap();
         let deliver = tokio::time::timeout(READ_INTERVAL, delivery.next()).await;
         assert!(matches!(
