@@ -255,6 +255,20 @@ def a_rejection_does_not_reveal_the_members_of_an_alias(site):
     assert site.imap("admin").select()[1] == [b"0"]
 
 
+def a_source_route_does_not_reveal_the_target_of_an_alias(site):
+    site.run(f"alias add {at('sales')} {at('alice')}")
+    site.run("sieve global put all --stage before", 'require "ereject"; ereject "not wanted";')
+    with smtplib.SMTP("127.0.0.1", site.ports["mx"], "mx.outside.example") as client:
+        client.ehlo()
+        client.mail(DAVE)
+        # smtplib's rcpt() would remove the route.
+        assert client.docmd(f"RCPT TO:<@one.example,@two.example:{at('sales')}>")[0] == 250
+        client.data(f"From: {DAVE}\nSubject: routed\n\nHello\n")
+
+    text = arrives(site.mx, "routed").text
+    assert b"sales@" in text and b"alice@" not in text, text
+
+
 CHECKS = [
     a_late_bounce_changes_the_trail_the_status_the_events_and_the_suppressions,
     a_forged_bounce_changes_nothing,
@@ -269,6 +283,7 @@ CHECKS = [
     a_full_account_stops_only_its_own_copy,
     recipients_learn_where_a_user_is_only_if_the_operator_wants_it,
     a_rejection_does_not_reveal_the_members_of_an_alias,
+    a_source_route_does_not_reveal_the_target_of_an_alias,
 ]
 
 if __name__ == "__main__":

@@ -456,7 +456,7 @@ impl SmtpSession {
                 }
                 addressees.push(Addressee {
                     address: address.clone(),
-                    original: recipient.named.original.to_string(),
+                    original: without_source_route(&recipient.named.original).to_owned(),
                     route,
                     options: options.clone(),
                 });
@@ -483,6 +483,15 @@ fn recipients_by_alias(
         }
     }
     aliases
+}
+
+/// The address in a valid path, without the source route `@a,@b:` that may precede it. The queue finds the alias that a sender wrote
+/// to by parsing this text as an address. If that failed, a bounce would name the alias's target instead.
+fn without_source_route(path: &str) -> &str {
+    match path.split_once(':') {
+        Some((route, address)) if route.starts_with('@') => address,
+        _ => path,
+    }
 }
 
 /// The address in RCPT and the recipient's own address, if the two differ.

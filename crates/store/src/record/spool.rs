@@ -174,7 +174,7 @@ impl RecipientNumber {
 pub struct SpoolRecipient {
     /// The address to which the message is delivered.
     pub address: EmailAddress,
-    /// The recipient's address as the client wrote it in RCPT, for delivery reports.
+    /// The recipient's address as the client wrote it in RCPT, without a source route, for delivery reports.
     pub original: String,
     /// How the message gets to this recipient.
     pub route: Route,
@@ -402,7 +402,7 @@ pub struct Spooled {
 pub struct Addressee {
     /// The address to which the message is delivered.
     pub address: EmailAddress,
-    /// The recipient's address as the client wrote it in RCPT.
+    /// The recipient's address as the client wrote it in RCPT, without a source route.
     pub original: String,
     /// How the message gets to this recipient.
     pub route: Route,
