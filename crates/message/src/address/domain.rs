@@ -82,9 +82,15 @@ impl DomainName {
                 limit: MAX_DOMAIN,
             });
         }
-        text.split('.').try_for_each(check_label)?;
+
         let name = text.to_ascii_lowercase();
-        if name.split('.').any(|label| label.starts_with("xn--")) {
+        let mut has_a_label = false;
+        for label in name.as_bytes().split(|&octet| octet == b'.') {
+            check_label(label)?;
+            has_a_label |= label.starts_with(b"xn--");
+        }
+
+        if has_a_label {
             return to_a_labels(&name);
         }
         Ok(Self(name.into()))
@@ -156,15 +162,15 @@ fn parse_literal(text: &str) -> Result<IpAddr, AddressError> {
 }
 
 /// Checks a label against `sub-domain` of RFC 5321 §4.1.2. It also accepts underscores, which DNS allows and hosts have.
-fn check_label(label: &str) -> Result<(), AddressError> {
+fn check_label(label: &[u8]) -> Result<(), AddressError> {
     if label.len() > MAX_LABEL {
         return Err(AddressError::TooLong {
             what: "label of the domain",
             limit: MAX_LABEL,
         });
     }
-    let is_allowed = |octet: u8| octet.is_ascii_alphanumeric() || matches!(octet, b'-' | b'_');
-    if label.is_empty() || label.starts_with('-') || label.ends_with('-') || !label.bytes().all(is_allowed) {
+    let is_allowed = |octet: &u8| octet.is_ascii_alphanumeric() || matches!(octet, b'-' | b'_');
+    if matches!(label, [] | [b'-', ..] | [.., b'-']) || !label.iter().all(is_allowed) {
         return Err(AddressError::Syntax(
             "a label of the domain is not made of letters, digits and inner hyphens",
         ));

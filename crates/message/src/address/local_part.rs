@@ -138,8 +138,15 @@ pub fn is_unfit(character: char) -> bool {
 
 /// Whether a text is a Dot-string of RFC 5321 §4.1.2, whose atoms may have non-ASCII letters (RFC 6531 §3.3).
 fn is_dot_string(text: &str) -> bool {
-    text.split('.')
-        .all(|atom| !atom.is_empty() && atom.chars().all(is_atext))
+    let mut is_atom_empty = true;
+    for character in text.chars() {
+        match character {
+            '.' if !is_atom_empty => is_atom_empty = true,
+            _ if is_atext(character) => is_atom_empty = false,
+            _ => return false,
+        }
+    }
+    !is_atom_empty
 }
 
 /// Whether a character is `atext` of RFC 5322 §3.2.3, extended by RFC 6531 §3.3.
