@@ -270,6 +270,18 @@ mod tests {
     }
 
     #[test]
+    fn a_fifo_is_replaced_instead_of_waited_for() {
+        let data = tempfile::tempdir().unwrap();
+        let mut verdicts = Verdicts::load(data.path());
+        rustix::fs::mkfifoat(rustix::fs::CWD, &verdicts.path, FILE_MODE.into()).unwrap();
+
+        assert_eq!(Verdicts::load(data.path()).get(&test_of(1)), None);
+        verdicts.insert(&test_of(1), Verdict::Clean);
+        verdicts.rewrite_if_needed();
+        assert_eq!(Verdicts::load(data.path()).get(&test_of(1)), Some(Verdict::Clean));
+    }
+
+    #[test]
     fn a_verdict_that_could_not_be_written_is_saved_later() {
         let parent = tempfile::tempdir().unwrap();
         let data = parent.path().join("missing");
