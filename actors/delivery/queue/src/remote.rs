@@ -469,7 +469,8 @@ impl State {
         };
 
         let queue = ctx.address();
-        self.tasks.spawn("delivery", async move {
+        // The future has several kilobytes, and is boxed here so that it is copied only once.
+        let task = Box::pin(async move {
             // Catch panics, so that one bad message does not kill the other deliveries, which may have sent a whole message
             // already.
             let summary = match catching(pin!(delivery.run(messages.clone(), &queue))).await {
@@ -479,6 +480,7 @@ impl State {
             // The cast cannot fail: this task is cancelled when the queue actor stops.
             let _ = queue.cast(Msg::Ended(messages, Box::new(Ok(summary))));
         });
+        self.tasks.spawn("delivery", task);
     }
 
     /// Reads the index of due recipients in a task, which sends [`Msg::Due`].

@@ -193,9 +193,10 @@ impl ConnectionPool {
 
         // Close an idle connection to the receiving site if the new connection would otherwise exceed the site's limit.
         if let Some(other) = site.take_surplus_connection() {
-            other.quit().await;
+            Box::pin(other.quit()).await;
         }
-        match self.open(&connector, attempt, target).await {
+        // The future is boxed, so that a delivery that finds an idle connection does not set up the state for TLS and the login.
+        match Box::pin(self.open(&connector, attempt, target)).await {
             // A backup MX that does not answer says nothing about the receiving site, so this failure is not counted.
             Err(unreachable) if avoided.is_some() => Err(unreachable),
             Ok(connection) => Ok(Some(lease(connection))),
@@ -340,7 +341,8 @@ impl Lease {
             return;
         }
         if is_used_up(&connection) {
-            return connection.quit().await;
+            // The future is boxed, because it holds the whole connection, and each delivery's task would have to make room for it.
+            return Box::pin(connection.quit()).await;
         }
         permit.site.keep_idle_connection(*connection);
     }

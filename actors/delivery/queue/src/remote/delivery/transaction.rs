@@ -54,8 +54,7 @@ impl Delivery {
         }
 
         let connected = tokio::select! {
-            // The future is boxed, because the state for DNS and TLS would make the future of every attempt large.
-            connected = Box::pin(self.connect(mail, target, progress)) => connected,
+            connected = self.connect(mail, target, progress) => connected,
             // Stop connecting when the routes are reconfigured. Behind a blocked port, the old route would hold up the domain for
             // minutes.
             () = self.wait_for_route_change() => return Err(AttemptEnd::Stopped),
@@ -102,16 +101,10 @@ impl Delivery {
         }
 
         let is_last = self.has_expired(mail);
-        let lease = self.pool.connect(
-            target,
-            &self.config,
-            origin_of_mail(mail, progress),
-            is_last,
-            None,
-        );
+        let origin = origin_of_mail(mail, progress);
         let mut is_draining = self.is_draining.clone();
         progress.lease = tokio::select! {
-            lease = lease => lease?,
+            lease = self.pool.connect(target, &self.config, origin, is_last, None) => lease?,
             // Give up at shutdown. Nothing has been sent yet, and a server that does not answer would delay each restart by the
             // whole shutdown deadline.
             _ = is_draining.wait_for(|is_draining| *is_draining) => None,
