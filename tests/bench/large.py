@@ -8,6 +8,8 @@ import imap
 import smtp
 from servers import MESSAGES, SINK_PORT, USERS, Angarium, Load, milliseconds, until
 
+# The server returns free memory to the system this often: INTERVAL in src/allocator.rs.
+RELEASE_SECONDS = 10
 DOMAINS = 10_000
 # Nothing listens on port 1.
 SETTINGS = [*smtp.route("*", 1), *smtp.route("live.example", SINK_PORT), *smtp.UNLIMITED, "auth.remember=1h"]
@@ -33,6 +35,8 @@ def stored(server):
     assert server.delivered() == MESSAGES
     yield "memory (PSS), MiB", server.memory_mib()
     yield "of that not from files, MiB", server.memory_mib("Pss_Anon")
+    time.sleep(RELEASE_SECONDS + 1)
+    yield "memory (PSS) when free pages have been returned, MiB", server.memory_mib()
     yield "size on disk, GiB", disk_gib(server)
     yield from compare(server, smtp.delivery)
     Load("smtp", server.ports["mx"], "-s 50 -D 1").result()
