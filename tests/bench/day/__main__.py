@@ -198,8 +198,8 @@ def main():
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--scale", type=float, default=1.0, help="a factor for the accounts, the old mail and the length of the day")
     parser.add_argument("--pace", type=float, default=1.0, help="play the same day this many times as fast")
-    # With 2,000 TLS connections the other servers take nearly 500 MiB. With 512 they would have no page cache.
-    parser.add_argument("--memory", type=int, default=640, metavar="MIB", help="what a site may use, with its page cache")
+    # With 2,000 TLS connections the other servers take nearly 500 MiB. With 640, the kernel has killed a process of Dovecot.
+    parser.add_argument("--memory", type=int, default=768, metavar="MIB", help="what a site may use, with its page cache")
     parser.add_argument("--setting", action="append", default=[], metavar="KEY=VALUE", help="a setting of Angarium; may be repeated")
     parser.add_argument("--profile", type=os.path.abspath, metavar="FILE", help="record Angarium's day with perf")
     parser.add_argument("--chart", type=pathlib.Path, metavar="FILE.svg", help="draw the figures of all sites")

@@ -7,7 +7,7 @@ from measuring import MIB
 from network import SINK_PORT
 from sites import Site, fingerprint
 
-# Each is half of the default, with which the two would take 256 of the site's 640 MiB.
+# Each is half of the default, with which the two would take 256 of the site's 768 MiB.
 STORE_MEMORY = {"cacheSize": 64 * MIB, "bufferSize": 64 * MIB}
 
 
