@@ -469,7 +469,7 @@ impl State {
         };
 
         let queue = ctx.address();
-        // The future has several kilobytes, and is boxed here so that it is copied only once.
+        // A delivery's future has several kilobytes. Box it before `spawn`, which would otherwise copy it twice.
         let task = Box::pin(async move {
             // Catch panics, so that one bad message does not kill the other deliveries, which may have sent a whole message
             // already.

@@ -195,7 +195,7 @@ impl ConnectionPool {
         if let Some(other) = site.take_surplus_connection() {
             Box::pin(other.quit()).await;
         }
-        // The future is boxed, so that a delivery that finds an idle connection does not set up the state for TLS and the login.
+        // Box the future of `open`, so that a delivery that reuses a connection does not carry the state for TLS and AUTH.
         match Box::pin(self.open(&connector, attempt, target)).await {
             // A backup MX that does not answer says nothing about the receiving site, so this failure is not counted.
             Err(unreachable) if avoided.is_some() => Err(unreachable),
@@ -341,7 +341,7 @@ impl Lease {
             return;
         }
         if is_used_up(&connection) {
-            // The future is boxed, because it holds the whole connection, and each delivery's task would have to make room for it.
+            // Box the future of `quit`, which holds the whole connection and would enlarge the task of every delivery.
             return Box::pin(connection.quit()).await;
         }
         permit.site.keep_idle_connection(*connection);
