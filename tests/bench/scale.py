@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Compares a server with 10,000 accounts and a million messages to one with ten times as many, in alternating rounds.
+"""Compares a server with 10,000 accounts and 900,000 messages to one with ten times as many, in alternating rounds.
 
-Every tenth account has 1,000 messages of 600 bytes. Each measured operation is on such an account that has not been used since the
+Every tenth account has 900 messages of 600 bytes. Each measured operation is on such an account that has not been used since the
 start. It needs 20 GB in the directory for temporary files.
 """
 
@@ -23,8 +23,9 @@ from run import number
 from servers import PASSWORD, Angarium, Connection, until
 
 FILLED_PART = 10
-MESSAGES_PER_ACCOUNT = 1000
-APPENDED_AT_ONCE = 250
+# With 1,000, a SELECT would make the server build the search index, and count that work as its own.
+MESSAGES_PER_ACCOUNT = 900
+APPENDED_AT_ONCE = 225
 IMPORTED_AT_ONCE = 5000
 SESSIONS = 10
 ROUNDS = 5
