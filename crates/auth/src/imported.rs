@@ -4,7 +4,7 @@
 
 use std::num::NonZeroU32;
 
-use argon2::{Argon2, password_hash::PasswordVerifier};
+use argon2::password_hash::PasswordVerifier as _;
 use aws_lc_rs::{digest, hmac, pbkdf2};
 use data_encoding::{BASE64_NOPAD, HEXLOWER_PERMISSIVE};
 use md5::{Digest as _, Md5};
@@ -230,8 +230,7 @@ impl<'t> Imported<'t> {
             Self::Yescrypt(text) => yescrypt::Yescrypt::default()
                 .verify_password(password, *text)
                 .is_ok(),
-            Self::Argon2(text) => argon2::PasswordHash::new(text)
-                .is_ok_and(|hash| Argon2::default().verify_password(password, &hash).is_ok()),
+            Self::Argon2(text) => crate::password::argon2_matches(text, password),
             Self::Salted(Function::Md5, output, salt) => Md5::new()
                 .chain_update(password)
                 .chain_update(salt)

@@ -7,7 +7,6 @@ mod memory;
 
 use std::fmt;
 
-use argon2::password_hash::PasswordHasher;
 use argon2::{Algorithm, Argon2, Params, Version};
 use base64ct::{Base64Unpadded, Encoding};
 use serde::{Deserialize, Serialize};
@@ -95,10 +94,25 @@ impl PasswordHash {
         }
         let params = Params::new(cost.memory_kib, cost.passes, cost.lanes, None);
         let params = params.map_err(|_| PasswordError::Cost)?;
-        let hash = Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
-            .hash_password_with_salt(password.expose(), &salt)
-            .map_err(|_| PasswordError::Cost)?;
-        Ok(Self(hash.to_string()))
+        let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
+
+        let mut output = [0; Params::DEFAULT_OUTPUT_LEN];
+        compute(&argon2, password.expose(), &salt, &mut output).map_err(|_| PasswordError::Cost)?;
+        Ok(Self::from_parts(cost, &salt, &output))
+    }
+
+    /// Writes the PHC string of an Argon2id hash.
+    fn from_parts(cost: Cost, salt: &[u8], output: &[u8]) -> Self {
+        let Cost {
+            memory_kib,
+            passes,
+            lanes,
+        } = cost;
+        let salt = Base64Unpadded::encode_string(salt);
+        let output = Base64Unpadded::encode_string(output);
+        Self(format!(
+            "$argon2id$v=19$m={memory_kib},t={passes},p={lanes}${salt}${output}"
+        ))
     }
 
     /// Parses a PHC string: `$argon2id$v=19$m=19456,t=2,p=1$<salt>$<output>`.
@@ -153,16 +167,7 @@ impl PasswordHash {
 
     /// A hash that no password matches. Verify it for an account that does not exist, so that the answer takes as long.
     pub fn decoy(salt: [u8; SALT_LENGTH], cost: Cost) -> Self {
-        let Cost {
-            memory_kib,
-            passes,
-            lanes,
-        } = cost;
-        let output = Base64Unpadded::encode_string(blake3::hash(&salt).as_bytes());
-        let salt = Base64Unpadded::encode_string(&salt);
-        Self(format!(
-            "$argon2id$v=19$m={memory_kib},t={passes},p={lanes}${salt}${output}"
-        ))
+        Self::from_parts(cost, &salt, blake3::hash(&salt).as_bytes())
     }
 
     /// Whether the password is the one that was hashed. It takes the same time for every password of valid length.
@@ -172,27 +177,34 @@ impl PasswordHash {
             return is_valid && Imported::parse(&self.0).is_ok_and(|hash| hash.verify(password.expose()));
         }
 
-        is_valid && argon2id_matches(&self.0, password.expose())
+        is_valid && argon2_matches(&self.0, password.expose())
     }
 }
 
-/// Verifies a password against an Argon2id hash. `text` must have passed [`PasswordHash::from_phc`], which checks its algorithm, its
-/// version and its cost.
-fn argon2id_matches(text: &str, password: &[u8]) -> bool {
+/// Verifies a password against a hash of any variant of Argon2. The caller must have checked the cost in `text`.
+pub(crate) fn argon2_matches(text: &str, password: &[u8]) -> bool {
     let Ok(hash) = argon2::PasswordHash::new(text) else {
         return false;
     };
     let (Ok(params), Some(salt), Some(expected)) = (Params::try_from(&hash), hash.salt, hash.hash) else {
         return false;
     };
+    let algorithm = Algorithm::try_from(hash.algorithm.as_str());
+    let version = hash.version.map_or(Ok(Version::V0x13), Version::try_from);
+    let (Ok(algorithm), Ok(version)) = (algorithm, version) else {
+        return false;
+    };
 
-    let block_count = params.block_count();
-    let argon2 = Argon2::new(Algorithm::Argon2id, Version::V0x13, params);
+    let argon2 = Argon2::new(algorithm, version, params);
     let mut output = vec![0; expected.len()];
-    let hashed = memory::with_blocks(block_count, |blocks| {
-        argon2.hash_password_into_with_memory(password, &salt, &mut output, blocks)
-    });
-    hashed.is_ok() && output.ct_eq(expected.as_bytes()).into()
+    compute(&argon2, password, &salt, &mut output).is_ok() && output.ct_eq(expected.as_bytes()).into()
+}
+
+/// Computes an Argon2 hash in memory that is wiped afterwards. The library would free its own memory without wiping it.
+fn compute(argon2: &Argon2<'_>, password: &[u8], salt: &[u8], output: &mut [u8]) -> argon2::Result<()> {
+    memory::with_blocks(argon2.params().block_count(), |blocks| {
+        argon2.hash_password_into_with_memory(password, salt, output, blocks)
+    })
 }
 
 impl fmt::Debug for PasswordHash {

@@ -1,7 +1,9 @@
-//! Keeps Argon2's working memory from one password verification for the next.
+//! Argon2's working memory: wiped after each password hash, and kept for the next one.
 //!
-//! The allocator would often give the next hash other pages while it still holds those of the last. That costs another 19 MiB, and
-//! a page fault for each 4 KiB of them.
+//! The first blocks follow from the password after little work, so somebody who reads them could test guesses cheaply.
+//!
+//! The memory is kept because the allocator would often give the next hash other pages while it still holds those of the last. That
+//! costs another 19 MiB, and a page fault for each 4 KiB of them.
 
 use std::{
     mem,
@@ -9,12 +11,15 @@ use std::{
 };
 
 use argon2::Block;
+use zeroize::Zeroize as _;
 
-/// The memory of the last verification. Only one is kept, because verifications rarely overlap.
+/// The most blocks, of 1 KiB each, that are kept. An imported hash can need 256 MiB, but is usually verified only once.
+const MAX_SPARE_BLOCKS: usize = 64 * 1024;
+
+/// The memory of the last hash. Only one is kept, because hashes rarely overlap.
 static SPARE: Mutex<Vec<Block>> = Mutex::new(Vec::new());
 
-/// Lends `count` blocks of working memory to `hash`. They need not be cleared, because Argon2 writes each before it reads it
-/// (RFC 9106 §3.2).
+/// Lends `count` blocks of working memory to `hash`, and wipes them afterwards.
 pub(super) fn with_blocks<T>(count: usize, hash: impl FnOnce(&mut [Block]) -> T) -> T {
     let mut blocks = replace_spare(Vec::new());
     if blocks.len() != count {
@@ -23,7 +28,11 @@ pub(super) fn with_blocks<T>(count: usize, hash: impl FnOnce(&mut [Block]) -> T)
     }
 
     let result = hash(&mut blocks);
-    replace_spare(blocks);
+    blocks.iter_mut().for_each(Block::zeroize);
+
+    if count <= MAX_SPARE_BLOCKS {
+        replace_spare(blocks);
+    }
     result
 }
 
@@ -34,4 +43,23 @@ pub fn release_spare_memory() {
 
 fn replace_spare(blocks: Vec<Block>) -> Vec<Block> {
     mem::replace(&mut SPARE.lock().unwrap_or_else(PoisonError::into_inner), blocks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hash_finds_nothing_of_the_last_one_in_its_memory() {
+        // Another test may take the spare memory in between, so one round would prove little.
+        for _ in 0..100 {
+            with_blocks(8, |blocks| {
+                for block in blocks {
+                    let words: &mut [u64] = block.as_mut();
+                    assert!(words.iter().all(|word| *word == 0));
+                    words.fill(u64::MAX);
+                }
+            });
+        }
+    }
 }
