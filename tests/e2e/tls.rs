@@ -372,6 +372,12 @@ async fn a_valid_certificate_stays_until_the_file_is_valid() -> Result<()> {
         &format!("tls.key={}", files.key.display()),
     ]);
     let server = program.serve().await?;
+    let listed = program.json("certificate list").await?;
+    assert_eq!(
+        [&listed[0]["source"], &listed[0]["state"]],
+        ["file", "self-signed"]
+    );
+    assert!(program.run("today").await?.contains("only self-signed"));
 
     let mut expired = CertificateParams::default();
     expired.not_after = date_time_ymd(2001, 1, 1);

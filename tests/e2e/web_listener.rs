@@ -400,7 +400,7 @@ async fn a_certificate_that_expires_is_reported() -> Result<()> {
     let list = api.get("/api/v1/certificates").await?.expect(200)?;
     assert_eq!(
         [&list["items"][0]["state"], &list["items"][1]["state"]],
-        ["valid", "expiring"]
+        ["self-signed", "expiring"]
     );
     api.send("POST", "/api/v1/certificates/old.example.org/renew", "")
         .await?

@@ -14,6 +14,7 @@ import { stateName } from './words';
 type Certificate = Row<'certificate_list'>;
 
 const LEVELS: Partial<Record<string, string>> = {
+  'self-signed': 'warning',
   expiring: 'warning',
   expired: 'error',
   'not yet valid': 'error',
@@ -46,7 +47,7 @@ function Details({ id, row }: Selected<Certificate>) {
   return (
     <Panel title={id}>
       {row.error && <Notice level="error">{serverSentence(row.error)}</Notice>}
-      {row.source === 'self-signed' && (
+      {(row.state === 'self-signed' || row.source === 'self-signed') && (
         <Notice level="warning">
           {rich(
             t('Mail programs and browsers warn about it. For a trusted one, set up {section} in the configuration.'),

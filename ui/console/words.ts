@@ -29,6 +29,7 @@ const STATES: Words = {
 
   // Certificates and DNS records
   valid: t('Valid'),
+  'self-signed': t('Self-signed'),
   expiring: t('Expiring'),
   expired: t('Expired'),
   'not yet valid': t('Not yet valid'),

@@ -309,7 +309,9 @@ async fn add_certificates(report: &mut DailyReport, context: &AdminContext) -> R
         report.found.add(problem.about("changed-files").shown_by("today"));
     }
 
-    let is_self_signed = |row: &acme::CertificateRow| matches!(row.source, "self-signed" | "self-signed-rsa");
+    let is_self_signed = |row: &acme::CertificateRow| {
+        row.state == "self-signed" || matches!(row.source, "self-signed" | "self-signed-rsa")
+    };
     let valid = rows
         .iter()
         .filter(|row| matches!(row.state, "valid" | "expiring") && !is_self_signed(row))

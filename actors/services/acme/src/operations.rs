@@ -30,7 +30,7 @@ pub struct CertificateRow {
     /// `acme`, `acme-rsa` (the second certificate of a name, for clients that need RSA), `file`, `self-signed` or
     /// `self-signed-rsa`.
     pub source: &'static str,
-    /// `valid`, `expiring`, `expired` or `not yet valid`; without a certificate `pending`, `failed` or `not in DNS`.
+    /// `valid`, `self-signed`, `expiring`, `expired` or `not yet valid`; without a certificate `pending`, `failed` or `not in DNS`.
     pub state: &'static str,
     /// When the certificate expires.
     pub expires: Option<Time>,
@@ -60,6 +60,8 @@ impl CertificateRow {
                 "not yet valid"
             } else if is_expiring(certificate, now) {
                 "expiring"
+            } else if certificate.is_self_signed() {
+                "self-signed"
             } else {
                 "valid"
             },

@@ -28,6 +28,7 @@ struct ParsedCertificate {
     end_point: Option<Box<[u8]>>,
     from: Timestamp,
     until: Timestamp,
+    is_self_signed: bool,
 }
 
 /// Whether a certificate is valid at some time.
@@ -83,6 +84,7 @@ impl Certificate {
             end_point: end_point(&first, &leaf.signature_algorithm),
             from: timestamp(validity.not_before.timestamp()),
             until: timestamp(validity.not_after.timestamp()),
+            is_self_signed: leaf.subject() == leaf.issuer(),
         })))
     }
 
@@ -140,6 +142,13 @@ impl Certificate {
     #[must_use]
     pub fn is_rsa(&self) -> bool {
         self.0.certified_key.key.algorithm() == SignatureAlgorithm::RSA
+    }
+
+    /// Whether the certificate names itself as its issuer, so that clients trust it only if they were told to.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_self_signed(&self) -> bool {
+        self.0.is_self_signed
     }
 
     pub(super) fn certified_key(&self) -> &Arc<CertifiedKey> {
