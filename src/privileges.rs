@@ -134,6 +134,13 @@ pub(crate) fn check_readable(name: &str, path: &Path) -> anyhow::Result<()> {
     thread::scope(|scope| scope.spawn(open).join()).unwrap_or_else(|panic| resume_unwind(panic))
 }
 
+/// The name or number of the user to whom [`as_owner`] changes. `None` if that function keeps the user.
+pub(crate) fn other_owner_name(data: &Path) -> Option<String> {
+    let uid = other_owner(data)?.uid();
+    let user = User::from_uid(uid.into()).ok().flatten();
+    Some(user.map_or_else(|| uid.to_string(), |user| user.name))
+}
+
 fn other_owner(data: &Path) -> Option<fs::Metadata> {
     let owner = fs::metadata(data.join("format")).or_else(|_| fs::metadata(data));
     owner.ok().filter(|owner| geteuid().is_root() && owner.uid() != 0)

@@ -13,7 +13,7 @@ use config::{Config, Explained, SettingOrigin};
 use serde_json::json;
 
 use crate::{
-    certificate,
+    certificate, privileges,
     sources::{INSTALLED, Sources},
 };
 
@@ -129,21 +129,35 @@ pub(super) fn check_config(config: &Config) -> anyhow::Result<ExitCode> {
     print_valid(config, &unchecked)
 }
 
-/// Checks the certificates, keys and secrets.
+/// Checks the certificates, keys and secrets. If root runs the check, the owner of the data directory must be able to read them, because
+/// `serve` changes to that user.
 fn check_files(config: &Config) -> anyhow::Result<()> {
-    let mut out = io::stdout();
-    secrets::read_all(config)?;
-    print_warnings(&certificate::check(config)?)?;
+    let data = &config.server.data;
+    let as_whom = privileges::other_owner_name(data)
+        .map(|owner| format!(" as the user {owner}"))
+        .unwrap_or_default();
+
+    privileges::as_owner(data, || Ok(secrets::read_all(config)?))?;
+    let mut warnings = certificate::check(config)?;
+
+    // This is no error, because a service manager can give the server groups that the user does not have.
+    if let Err(error) = privileges::as_owner(data, || certificate::check(config)) {
+        warnings.extend(
+            format!("{error:#}")
+                .lines()
+                .map(|line| format!("{line},{as_whom}")),
+        );
+    }
+
     for row in secrets::secret_rows(config) {
-        if let Some(why) = row.error {
-            writeln!(
-                out,
-                "warning: {}: cannot read {}: {why}",
+        if let Some(error) = row.error {
+            warnings.push(format!(
+                "{}: cannot read {}{as_whom}: {error}",
                 row.setting, row.reference
-            )?;
+            ));
         }
     }
-    Ok(())
+    Ok(print_warnings(&warnings)?)
 }
 
 /// Prints that the configuration is valid. `unchecked` has a warning for each setting that could not be checked.

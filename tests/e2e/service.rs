@@ -19,6 +19,7 @@ use rustix::process::{Signal, geteuid};
 use testkit::{Client, DEADLINE, Process, run};
 
 const TEXT: &str = "Subject: x\r\n\r\n";
+const NOBODY: u32 = 65534;
 
 #[tokio::test]
 async fn the_first_start_makes_an_account_and_shows_its_password_once() -> Result<()> {
@@ -233,4 +234,39 @@ async fn root_becomes_another_user_that_may_bind_low_ports() -> Result<()> {
         .await?;
     open.ask("NOOP", "250").await?;
     server.stop().await.map(drop)
+}
+
+#[tokio::test]
+async fn check_config_reads_secrets_and_keys_as_the_user_of_the_server() -> Result<()> {
+    if !geteuid().is_root() {
+        prerequisite::missing("root, to become another user");
+        return Ok(());
+    }
+    let program = crate::program(&[])?;
+    let here = program.home.path();
+    fs::set_permissions(here, fs::Permissions::from_mode(0o711))?;
+    fs::create_dir_all(program.home.data())?;
+    std::os::unix::fs::chown(program.home.data(), Some(NOBODY), Some(NOBODY))?;
+
+    let (secret, pem) = (here.join("heartbeat"), here.join("tls.pem"));
+    let made = rcgen::generate_simple_self_signed([testkit::DOMAIN.to_owned()])?;
+    fs::write(&secret, "https://heartbeat.example/")?;
+    fs::write(&pem, made.cert.pem() + &made.signing_key.serialize_pem())?;
+    program.home.set(&[
+        &format!("alerts.heartbeat=file:{}", secret.display()),
+        &format!("tls.certificate={}", pem.display()),
+        &format!("tls.key={}", pem.display()),
+    ]);
+
+    for (mode, is_refused) in [(0o600, true), (0o644, false)] {
+        fs::set_permissions(&secret, fs::Permissions::from_mode(mode))?;
+        fs::set_permissions(&pem, fs::Permissions::from_mode(mode))?;
+        let said = program.run("check config").await?;
+
+        for file in ["heartbeat", "tls.pem"] {
+            let is_warning = |line: &str| line.contains(file) && line.contains("as the user nobody");
+            assert_eq!(said.lines().any(is_warning), is_refused, "{file}: {said}");
+        }
+    }
+    Ok(())
 }
