@@ -39,6 +39,7 @@ impl DnsResult {
                 &domain.name,
                 format!("{} cannot be checked", domain.name),
                 &error.message,
+                "not checked",
             ));
         }
         result
@@ -83,6 +84,7 @@ fn dns_problem(domain: &DomainName, rows: &[CheckedRecord]) -> Option<Box<Attent
             domain,
             format!("The DNS records of {domain} cannot be looked up"),
             &unanswered.reason,
+            "no answer",
         ));
     };
 
@@ -95,14 +97,15 @@ fn dns_problem(domain: &DomainName, rows: &[CheckedRecord]) -> Option<Box<Attent
         first.reason.trim_end_matches('.')
     );
     Some(Box::new(
-        attention(domain, what, &why).error_if(critical.is_some()),
+        attention(domain, what, &why, first.check).error_if(critical.is_some()),
     ))
 }
 
-fn attention(domain: &DomainName, what: String, why: &str) -> Box<Attention> {
+fn attention(domain: &DomainName, what: String, why: &str, cause: &str) -> Box<Attention> {
     Box::new(
         AttentionKind::Dns
             .problem(what, why, &format!("domain check {domain}"))
+            .caused_by(cause)
             .about(domain.as_str()),
     )
 }

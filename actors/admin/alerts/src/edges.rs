@@ -31,7 +31,10 @@ pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) {
         .any(|edge| edge.ports.contains(&SMTP_PORT) && edge.error.is_none());
     for edge in &edges {
         if let Some(problem) = problem_of(edge, connected, has_cover) {
-            report.found.add(problem.about(&edge.edge.to_string()));
+            let cause = problem.what.clone();
+            report
+                .found
+                .add(problem.about(&edge.edge.to_string()).caused_by(&cause));
         }
     }
 

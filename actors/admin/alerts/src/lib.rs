@@ -91,6 +91,10 @@ struct Attention {
     /// A command that shows the problem, if `command` changes something.
     #[serde(skip)]
     evidence: Option<String>,
+    /// Tells apart the problems that can share an alert, so that receivers hear when one replaces another. Unlike `what` and `why`, the
+    /// cause has no figure or quotation that changes while the problem stays.
+    #[serde(skip)]
+    cause: Option<String>,
     /// Whether the server takes no mail because of this problem. The heartbeat is then withheld.
     #[serde(skip)]
     stops_mail: bool,
@@ -337,6 +341,7 @@ impl AttentionKind {
             why: why.to_owned(),
             command: command.to_owned(),
             evidence: None,
+            cause: None,
             stops_mail: false,
             level: Severity::Warning,
             kind: self,
@@ -357,6 +362,13 @@ impl Attention {
     fn shown_by(self, command: &str) -> Self {
         Self {
             evidence: Some(command.to_owned()),
+            ..self
+        }
+    }
+
+    fn caused_by(self, cause: &str) -> Self {
+        Self {
+            cause: Some(cause.to_owned()),
             ..self
         }
     }

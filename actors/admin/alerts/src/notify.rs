@@ -236,6 +236,7 @@ fn symptom(problem: &Attention, node: Option<&str>) -> Symptom {
         why: ledger::cut(&problem.why),
         evidence,
         command,
+        cause: problem.cause.as_deref().map(ledger::cut),
     }
 }
 

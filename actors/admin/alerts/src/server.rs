@@ -92,6 +92,7 @@ fn add_cluster(report: &mut DailyReport, context: &AdminContext) {
         };
         let problem = Attention {
             object: concern.member,
+            cause: Some(concern.what.clone()),
             ..kind.problem(concern.what, &concern.advice, command)
         };
         report.found.add(problem.error_if(concern.is_error));
@@ -204,7 +205,8 @@ async fn add_encryption(report: &mut DailyReport, context: &AdminContext) -> Res
             "encryption status",
         );
         let is_locked = encryption.state == "locked";
-        report.found.add(problem.error_if(true).stops_mail_if(is_locked));
+        let problem = problem.caused_by(what).error_if(true);
+        report.found.add(problem.stops_mail_if(is_locked));
     }
     Ok(())
 }
@@ -228,7 +230,9 @@ async fn add_backup(report: &mut DailyReport, context: &AdminContext) -> Result<
         LastBackup::Never => {
             if context.config().server.profile.is_public() {
                 let problem = kind.problem("No backup has been made".to_owned(), risk, "backup DIRECTORY");
-                report.found.add(problem.shown_by("audit list"));
+                report
+                    .found
+                    .add(problem.caused_by("never").shown_by("audit list"));
             }
             ("none has been made", None)
         }
@@ -236,7 +240,8 @@ async fn add_backup(report: &mut DailyReport, context: &AdminContext) -> Result<
             let age = context.clock.earliest().since(entry.at);
             let failed = "The last backup was not completed";
             let mut add = |what: &str, why: &str, is_error| {
-                let problem = kind.problem(what.to_owned(), why, &entry.line).error_if(is_error);
+                let problem = kind.problem(what.to_owned(), why, &entry.line);
+                let problem = problem.caused_by(entry.outcome.word()).error_if(is_error);
                 report
                     .found
                     .add(problem.shown_by(&format!("audit show {}", entry.id)));
@@ -292,7 +297,10 @@ async fn add_certificates(report: &mut DailyReport, context: &AdminContext) -> R
         };
         let problem =
             AttentionKind::Certificate.problem(format!("The {what} of {} {state}", row.name), why, &command);
-        let problem = problem.about(&object).shown_by("certificate list");
+        let problem = problem
+            .about(&object)
+            .caused_by(row.state)
+            .shown_by("certificate list");
         report
             .found
             .add(problem.error_if(matches!(row.state, "expired" | "not yet valid")));

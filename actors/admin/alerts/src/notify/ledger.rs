@@ -43,6 +43,10 @@ pub(super) struct Symptom {
     pub(super) evidence: String,
     /// A command of the shell that helps.
     pub(super) command: String,
+    /// What tells this problem from others of the same alert. Only nodes and the saved alerts have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub(super) cause: Option<String>,
 }
 
 /// The result of one round of checks.
@@ -126,6 +130,12 @@ pub(super) struct OpenAlert {
     server: String,
     /// The receivers that may have got the alert, with the level that they have confirmed.
     pub(super) sent: BTreeMap<String, Option<Severity>>,
+    /// The cause that the receivers know, or are being told.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    told_cause: Option<String>,
+    /// When the alert was last sent again because its cause had changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    retold_at: Option<Timestamp>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -159,6 +169,14 @@ impl Symptom {
         self.alert
             .strip_prefix(parts)
             .is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
+    }
+
+    /// The symptom as receivers and `alert list` get it.
+    pub(super) fn without_cause(&self) -> Self {
+        Self {
+            cause: None,
+            ..self.clone()
+        }
     }
 
     pub(super) fn is_silenced(&self, silences: &[(String, AlertSilence)]) -> bool {
@@ -202,6 +220,8 @@ impl AlertLedger {
                     phase: AlertPhase::Pending,
                     server: config.server.hostname.to_string(),
                     sent: BTreeMap::new(),
+                    told_cause: None,
+                    retold_at: None,
                 });
             }
         }
@@ -267,7 +287,7 @@ impl AlertLedger {
             })
         };
         let mut due = Vec::from_iter(self.alerts.iter().filter(is_unsent).map(|alert| Notification {
-            symptom: alert.symptom.clone(),
+            symptom: alert.symptom.without_cause(),
             server: alert.server.clone(),
             since: alert.since,
             is_resolved: alert.is_resolved(),
@@ -343,6 +363,7 @@ impl OpenAlert {
             if matches!(self.phase, Pending | Resolved(_)) {
                 tracing::warn!(target: "angarium::admin", alert = found.alert, what = found.what, "an alert is firing");
             }
+            self.follow_cause(found, resolve_after, now);
             (self.symptom, self.phase) = (found.clone(), Firing);
             return true;
         }
@@ -367,6 +388,27 @@ impl OpenAlert {
         true
     }
 
+    /// Makes the alert due again if two rounds in a row have found another cause than the one that the receivers know. Causes that take
+    /// turns are sent at most once in each `pause`.
+    fn follow_cause(&mut self, found: &Symptom, pause: Duration, now: Timestamp) {
+        // An alert that an earlier version has saved has no cause.
+        if self.sent.is_empty() || self.told_cause.is_none() {
+            self.told_cause.clone_from(&found.cause);
+            return;
+        }
+
+        let is_new = found.cause.is_some() && found.cause != self.told_cause;
+        let is_confirmed = found.cause == self.symptom.cause;
+        let has_paused = self.retold_at.is_none_or(|at| is_due(at + pause, pause, now));
+        if is_new && is_confirmed && has_paused {
+            self.told_cause.clone_from(&found.cause);
+            self.retold_at = Some(now);
+            for confirmed in self.sent.values_mut() {
+                *confirmed = None;
+            }
+        }
+    }
+
     fn give_up(&self) {
         let (alert, receivers) = (&self.symptom.alert, self.sent.keys());
         tracing::warn!(target: "angarium::admin", alert, ?receivers, "receivers were not told that an alert is resolved");
@@ -377,24 +419,26 @@ impl OpenAlert {
 mod tests {
     use super::*;
 
-    /// Each letter is a round of one minute: a warning, an error, no problem (.), or no result (?). Capitals are silenced; in the
-    /// rounds of `down`, the receiver fails. Returns what it gets in each round.
+    /// Each letter is a round of one minute: a warning, an error, a warning with another cause (c), no problem (.), or no result (?).
+    /// Capitals are silenced; in the rounds of `down`, the receiver fails. Returns what it gets in each round.
     fn story(rounds: &str, down: std::ops::Range<usize>) -> String {
         let (mut config, mut ledger) = (Config::default(), AlertLedger::default());
         config.notify.insert("chat".to_owned(), AlertReceiver::default());
         let round = |(minute, letter): (usize, char)| {
             let (now, mut observed) = (Timestamp::from_secs(60 * minute as u64), Observation::default());
-            let symptom = |level| Symptom {
+            let symptom = |level, cause: &str| Symptom {
                 alert: "disk:one".to_owned(),
                 level,
                 what: format!("minute {minute}"),
                 why: String::new(),
                 evidence: String::new(),
                 command: String::new(),
+                cause: Some(cause.to_owned()),
             };
             match letter.to_ascii_lowercase() {
-                'w' => observed.problems.push(symptom(Severity::Warning)),
-                'e' => observed.problems.push(symptom(Severity::Error)),
+                'w' => observed.problems.push(symptom(Severity::Warning, "first")),
+                'c' => observed.problems.push(symptom(Severity::Warning, "second")),
+                'e' => observed.problems.push(symptom(Severity::Error, "first")),
                 '?' => observed.unchecked.push("disk".to_owned()),
                 _ => observed.unchecked.push("disk:on".to_owned()),
             }
@@ -440,6 +484,18 @@ mod tests {
              "   w     r "),
             ("ww.........", 0..9,
              "         r "),
+            ("wwcwwcccc", 0..0,
+             " w    w  "),
+            ("wwccwwwwww", 0..0,
+             " w w    w "),
+            ("wcccc", 0..0,
+             " w   "),
+            ("eeccee", 0..0,
+             " e we "),
+            ("wwCCCc", 0..0,
+             " w   w"),
+            ("wwcccc", 3..5,
+             " w   w"),
         ];
         for (rounds, down, expected) in stories {
             assert_eq!(story(rounds, down), expected, "{rounds}");

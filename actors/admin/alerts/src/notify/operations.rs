@@ -105,7 +105,7 @@ impl Operation for AlertList {
                     AlertPhase::Pending if !config.notify.is_empty() => "pending",
                     AlertPhase::Pending | AlertPhase::Firing => "firing",
                 },
-                symptom: alert.symptom.clone(),
+                symptom: alert.symptom.without_cause(),
                 since: (!config.notify.is_empty()).then_some(alert.since.into()),
                 sent_to: alert
                     .sent
@@ -308,6 +308,7 @@ impl Operation for AlertTest {
                 why: "An administrator has asked for it. Nothing is wrong.".to_owned(),
                 evidence: "audit list".to_owned(),
                 command: "audit list".to_owned(),
+                cause: None,
             },
             server: config.server.hostname.to_string(),
             since: context.clock.timestamp(),

@@ -105,6 +105,7 @@ mod tests {
                 why: String::new(),
                 evidence: String::new(),
                 command: String::new(),
+                cause: None,
             },
             server: String::new(),
             since: now,

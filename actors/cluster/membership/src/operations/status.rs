@@ -238,8 +238,11 @@ fn of_member(survey: &Survey, member: &ClusterMember) -> Vec<(String, String)> {
     let error = survey.clock_error(*number);
     if error >= CLOCK_WARNING {
         add(
-            &format!("has a clock that is {} off", duration(error)),
-            "Check its time synchronisation.",
+            "has a wrong clock",
+            &format!(
+                "The clock is {} off. Check its time synchronisation.",
+                duration(error)
+            ),
         );
     }
     if let Some(settings) = survey.reports.get(number).and_then(|it| it.settings.as_ref()) {
