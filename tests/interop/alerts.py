@@ -131,6 +131,11 @@ def alerts(server):
     return {row["alert"]: row for row in server.shell("alert", "list")["alerts"]}
 
 
+def unanswered(server):
+    """The names of the nodes whose alerts `alert list` could not get."""
+    return [re.match(r"The node (\S+) has not answered", gap["how"])[1] for gap in server.shell("alert", "list")["not_checked"]]
+
+
 def refusal(server, *words):
     try:
         server.shell(*words)
@@ -574,8 +579,10 @@ def a_cluster_reports_once_and_also_without_a_quorum(world):
     world.rounds()
     # A leader that is replaced between sending and saving causes a repetition.
     once = ["alert.firing"] if nodes["one"].shell("cluster", "status")["term"] == term else told("crash:three")
+    until("all nodes answer", lambda: unanswered(nodes["two"]) == [], 60)
     kill(nodes["one"].process)
     until("the new leader reports", lambda: told("cluster:one"), 60)
+    until("the node that is down is named", lambda: unanswered(nodes["two"]) == ["one"], 60)
     kill(nodes["three"].process)
     until("the last node reports", lambda: "quorum:two" in alerts(nodes["two"]) and alerts(nodes["two"])["quorum:two"]["sent_to"], 60)
     assert "no leader" in json.dumps(nodes["two"].shell(*shlex.split(alerts(nodes["two"])["quorum:two"]["evidence"])))

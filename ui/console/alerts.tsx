@@ -9,6 +9,7 @@ import { type Updates, useData } from '../shared/live';
 import { badge, facts, Item, items, loaded, Section } from '../shared/parts';
 import { authorOf } from './changes';
 import { period } from './durations';
+import { NotChecked } from './not-checked';
 import { Page } from './page';
 import { rich } from './rich';
 import { serverSentence } from './server-text';
@@ -157,10 +158,11 @@ export default function Alerts() {
   const overview = useData<'alert_list'>('/alerts', UPDATES);
   const open = overview.data?.alerts.length ?? 0;
 
-  const show = ({ alerts, silences, receivers }: Overview) => (
+  const show = ({ alerts, not_checked: gaps, silences, receivers }: Overview) => (
     <div class="columns">
       <div>
         <Section title={t('Open alerts')}>{items({ data: alerts }, t('There are none.'), alertItem)}</Section>
+        {gaps.length > 0 && <NotChecked gaps={gaps} />}
         <Section title={t('Silences')}>{items({ data: silences }, t('There are none.'), silenceItem)}</Section>
         <Section title={t('Receivers')}>
           {items(

@@ -3,8 +3,7 @@ import { useRef } from 'preact/hooks';
 import { Action, change } from '../shared/action';
 import { type Answer, request, type Row, withQuery } from '../shared/api';
 import { classes } from '../shared/classes';
-import { english } from '../shared/english';
-import { capital, day, hour, shortTime } from '../shared/format';
+import { day, hour, shortTime } from '../shared/format';
 import { Icon } from '../shared/icons';
 import { t } from '../shared/language';
 import { type List, refresh, type Updates, useData, useList } from '../shared/live';
@@ -14,6 +13,7 @@ import { can, user } from '../shared/session';
 import { authorOf, Undo } from './changes';
 import { Chart } from './chart';
 import { amount } from './list';
+import { NotChecked } from './not-checked';
 import { Page } from './page';
 import { translatedHeadline } from './problem-headlines';
 import { serverPhrase, serverSentence } from './server-text';
@@ -251,16 +251,6 @@ function Checks({ checks }: Report) {
   );
 }
 
-const NotChecked = ({ not_checked: gaps }: Report) => (
-  <Section title={t('Not checked')}>
-    <ul class="items">
-      {gaps.map(({ what, how }) => (
-        <Item key={what} title={english(capital(what))} detail={serverSentence(how)} />
-      ))}
-    </ul>
-  </Section>
-);
-
 function Changes({ data, error }: Loading<Answer<'audit_list'>>) {
   const line = (entry: Row<'audit_list'>) => (
     <Item
@@ -323,7 +313,7 @@ export default function Today() {
           <Hours {...report} />
         </div>
         <div>
-          {report.not_checked.length > 0 && <NotChecked {...report} />}
+          {report.not_checked.length > 0 && <NotChecked gaps={report.not_checked} />}
           <Checks {...report} />
           {can('audit:read') && <Changes data={changes.data} error={changes.error} />}
         </div>

@@ -321,7 +321,12 @@ async function withOtherMachines(admin, server) {
   await admin.use('Renew now');
   await admin.use('Replace key…');
 
-  await admin.standIn('/alerts', { alerts: [], silences: [], receivers: [{ name: 'chat', kind: 'slack' }] });
+  await admin.standIn('/alerts', {
+    alerts: [],
+    not_checked: [],
+    silences: [],
+    receivers: [{ name: 'chat', kind: 'slack' }],
+  });
   await admin.standIn('/alerts/receivers/chat/test', done('alert_test', { receiver: 'chat' }));
   await admin.open('/alerts');
   await admin.use('Send a test');

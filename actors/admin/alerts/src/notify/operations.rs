@@ -20,7 +20,7 @@ use super::{
     rules::{AlertRule, RULES, prometheus},
     silences,
 };
-use crate::{Severity, routine::RoutineChecks};
+use crate::{Gap, Severity, routine::RoutineChecks};
 
 /// The longest silence, so that none is forgotten.
 const MAX_SILENCE: Duration = Duration::from_secs(366 * 24 * 60 * 60);
@@ -33,6 +33,8 @@ pub struct AlertList {}
 #[derive(Serialize, JsonSchema)]
 pub struct AlertOverview {
     alerts: Vec<AlertRow>,
+    /// The nodes that have not answered.
+    not_checked: Vec<Gap>,
     silences: Vec<SilenceRow>,
     receivers: Vec<ReceiverRow>,
 }
@@ -94,7 +96,8 @@ impl Operation for AlertList {
             ledgers.insert(Keeping::Store(None), saved);
         }
         let mut ledgers = Vec::from_iter(ledgers.into_values());
-        ledgers.extend(Box::pin(other_nodes::quorum_alerts(context)).await);
+        let (of_other_nodes, not_checked) = Box::pin(other_nodes::quorum_alerts(context)).await;
+        ledgers.extend(of_other_nodes);
 
         let mut alerts = Vec::from_iter(ledgers.iter().flat_map(|ledger| &ledger.alerts).map(|alert| {
             AlertRow {
@@ -137,6 +140,7 @@ impl Operation for AlertList {
         };
         Ok(AlertOverview {
             alerts,
+            not_checked,
             silences: silences.into_iter().map(silence).collect(),
             receivers: receivers.chain(heartbeat).collect(),
         })

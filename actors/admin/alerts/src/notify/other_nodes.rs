@@ -13,7 +13,7 @@ use super::{
     rules::{AlertRule, RULES},
     symptom,
 };
-use crate::{AttentionKind, DailyReport, Severity};
+use crate::{AttentionKind, DailyReport, Gap, Severity};
 
 /// How long a command waits for a node. A node that does not answer is a problem of its own.
 pub(super) const COMMAND_WAIT: Duration = Duration::from_secs(1);
@@ -76,9 +76,32 @@ fn add_problem(observed: &mut Observation, mut problem: Symptom, node: Option<&s
     observed.problems.push(problem);
 }
 
-/// The alerts that other nodes report themselves, because they have no leader or cannot use the main shard.
-pub(super) async fn quorum_alerts(context: &AdminContext) -> Vec<AlertLedger> {
-    context.ask_others(QUORUM_SERVICE, &(), COMMAND_WAIT).await
+/// The alerts that other nodes report themselves, because they have no leader or cannot use the main shard. Also returns a gap for each
+/// node that has not answered, because that is the node most likely to have such an alert.
+pub(super) async fn quorum_alerts(context: &AdminContext) -> (Vec<AlertLedger>, Vec<Gap>) {
+    let others = context.others();
+    let mut questions = Vec::new();
+    for node in &others {
+        questions.push(context.ask::<AlertLedger>(*node, QUORUM_SERVICE, &(), COMMAND_WAIT));
+    }
+    let answers = join_all(questions).await;
+
+    let (mut ledgers, mut gaps) = (Vec::new(), Vec::new());
+    for (node, answer) in others.into_iter().zip(answers) {
+        match answer {
+            Ok(ledger) => ledgers.push(ledger),
+            Err(error) => {
+                let name = name_of(context, node).unwrap_or_else(|| node.to_string());
+                gaps.push(Gap {
+                    what: "Alerts of another node",
+                    how: format!(
+                        "The node {name} has not answered ({error}), so its alerts may be missing or old."
+                    ),
+                });
+            }
+        }
+    }
+    (ledgers, gaps)
 }
 
 /// Adds the problems that only other nodes have to `today`.
