@@ -292,6 +292,7 @@ pub fn tree_with(parts: &ServerParts, shared_node: Option<&SharedNode>) -> Serve
         .with(shared.limits.audit_quota())
         .with(groupware.clone())
         .with(checks.clone())
+        .with::<Arc<dyn zones::CheckObserver>>(Arc::new(checks.clone()))
         .with(directory_address)
         .with(directory.progress_service())
         .with(directory.clone())

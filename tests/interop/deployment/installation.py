@@ -117,6 +117,7 @@ def each_fault_is_named(internet: Internet) -> None:
                 with internet.changed(*changes):
                     expect_failure(check, reason)
                     assert "problems with 1 of 1" in angarium("check routine")
+            today_follows_the_check_of_a_domain(internet)
             key = next(line for line in internet.records() if line.startswith("rsa-"))
             with internet.changed(f"delete {key}", "add " + key.replace("k=rsa;", "k=rsa; h=sha1;").replace("p=", 'p=" "')):
                 expect_failure("DKIM", "invalid")
@@ -135,6 +136,17 @@ def each_fault_is_named(internet: Internet) -> None:
 
             keys_wait_for_all_name_servers(internet)
             policies_are_enforced(internet)
+
+
+def today_follows_the_check_of_a_domain(internet: Internet) -> None:
+    def has_problem_after(options: str) -> bool:
+        angarium(f"domain check example.org {options}", None)
+        return "problems with 1 of 1" in angarium("today")
+
+    assert not has_problem_after("")
+    with internet.changed(NO_SPF):
+        assert has_problem_after("")
+    assert not has_problem_after("--probe example.net")
 
 
 def a_closed_firewall_is_not_called_correct(internet: Internet) -> None:

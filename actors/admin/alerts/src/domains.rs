@@ -5,7 +5,7 @@ use operation_schema::Problem;
 use queue::reports::received_tls::TlsOverview;
 use runtime::admin::AdminContext;
 use store::record::directory::Domain;
-use zones::{CheckResult, CheckedRecord, Checker, Readiness};
+use zones::{CheckResult, CheckedRecord, Readiness};
 
 use super::{Attention, AttentionKind, Gap, counted};
 
@@ -21,20 +21,23 @@ pub(crate) struct DnsResult {
     pub(super) unchecked: Vec<Gap>,
     /// The names of the policies (MTA-STS, DMARC) that the domain is ready to enforce.
     pub(crate) enforceable: Vec<&'static str>,
+    /// The rows about outgoing mail. They stay in force after a `domain check` that has not tested it.
+    pub(crate) outgoing: Vec<CheckedRecord>,
 }
 
 impl DnsResult {
-    pub(crate) async fn find(
+    /// Builds the result for a domain from the answer of a [`zones::Checker`].
+    pub(crate) async fn from_check(
         context: &AdminContext,
-        checker: &Checker<'_>,
         tenant: TenantId,
         domain: &Domain,
+        checked: Result<Vec<CheckedRecord>, Problem>,
     ) -> Self {
         let mut result = Self {
             at: context.clock.timestamp(),
             ..Self::default()
         };
-        if let Err(error) = result.fill(context, checker, tenant, domain).await {
+        if let Err(error) = result.fill(context, tenant, domain, checked).await {
             result.problem = Some(attention(
                 &domain.name,
                 format!("{} cannot be checked", domain.name),
@@ -48,14 +51,15 @@ impl DnsResult {
     async fn fill(
         &mut self,
         context: &AdminContext,
-        checker: &Checker<'_>,
         tenant: TenantId,
         domain: &Domain,
+        checked: Result<Vec<CheckedRecord>, Problem>,
     ) -> Result<(), Problem> {
         let reports = TlsOverview::read(context, tenant, domain.name.clone(), Some(REPORT_DAYS)).await?;
         self.reported = reported_problem(&domain.name, &reports);
 
-        let mut rows = checker.check(tenant, domain).await?;
+        let mut rows = checked?;
+        self.outgoing = Vec::from_iter(rows.iter().filter(|row| row.concerns_outgoing_mail()).cloned());
         rows.retain(CheckedRecord::concerns_mail);
         self.problem = dns_problem(&domain.name, &rows);
         self.unchecked = rows

@@ -1,12 +1,13 @@
 //! Runs the slow checks of `today` in the background, and keeps their results in memory.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Arc, OnceLock},
     time::Duration,
 };
 
 use directory::dns::has_records;
+use futures_util::future::BoxFuture;
 use message::{DomainName, TenantId, Timestamp};
 use operation_schema::Problem;
 use parking_lot::{Mutex, MutexGuard};
@@ -20,7 +21,7 @@ use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout},
 };
-use zones::Checker;
+use zones::{CheckObserver, Checker, FinishedCheck};
 
 use super::{
     domains::DnsResult,
@@ -124,8 +125,7 @@ impl RoutineChecks {
             .retain(|tenant, _| tenants.binary_search(tenant).is_ok());
         let checker = Checker::new(context, &config);
         for tenant in tenants {
-            let mut old = self.results().dns.get(&tenant).cloned().unwrap_or_default();
-            let (mut new, mut last) = (BTreeMap::new(), None);
+            let (mut existing, mut last) = (BTreeSet::new(), None);
             let after = |last: Option<DomainName>| {
                 move |store: &Store| {
                     records::domains_after(&store.snapshot(), tenant, last.as_ref())
@@ -135,17 +135,66 @@ impl RoutineChecks {
             };
             while let domains @ [_, ..] = &*context.read(after(last.take())).await? {
                 for domain in domains {
-                    let at = context.clock.timestamp();
-                    let result = match old.remove(&domain.name) {
-                        Some(old) if !old.has_problem() && (old.at..old.at + lifetime).contains(&at) => old,
-                        _ => DnsResult::find(context, &checker, tenant, domain).await,
-                    };
-                    new.insert(last.insert(domain.name.clone()).clone(), result);
+                    existing.insert(last.insert(domain.name.clone()).clone());
+
+                    let now = context.clock.timestamp();
+                    let is_current =
+                        |old: DnsResult| !old.has_problem() && (old.at..old.at + lifetime).contains(&now);
+                    if !self.dns_result(tenant, &domain.name).is_some_and(is_current) {
+                        let checked = checker.check(tenant, domain).await;
+                        let result = DnsResult::from_check(context, tenant, domain, checked).await;
+                        self.keep_dns_result(tenant, &domain.name, result);
+                    }
                 }
             }
-            self.results().dns.insert(tenant, new);
+
+            if let Some(results) = self.results().dns.get_mut(&tenant) {
+                results.retain(|name, _| existing.contains(name));
+            }
         }
         Ok(())
+    }
+
+    fn dns_result(&self, tenant: TenantId, domain: &DomainName) -> Option<DnsResult> {
+        self.results().dns.get(&tenant)?.get(domain).cloned()
+    }
+
+    /// Keeps a result at once, and not at the end of a round, where it could replace the newer result of a `domain check`.
+    fn keep_dns_result(&self, tenant: TenantId, domain: &DomainName, result: DnsResult) {
+        let mut results = self.results();
+        results
+            .dns
+            .entry(tenant)
+            .or_default()
+            .insert(domain.clone(), result);
+    }
+}
+
+impl CheckObserver for RoutineChecks {
+    fn observe<'a>(&'a self, server: &'a AdminContext, check: FinishedCheck<'a>) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if !has_records(&server.config()) {
+                return;
+            }
+
+            // Keep what the routine check knows about outgoing mail, or a tenant's check would end the alert about a closed port 25.
+            let mut rows = check.rows.to_vec();
+            if !check.has_usual_outgoing_test {
+                let Some(earlier) = self.dns_result(check.tenant, &check.domain.name) else {
+                    return;
+                };
+                let mut earlier_rows = earlier.outgoing.into_iter();
+                for row in rows.iter_mut().filter(|row| row.concerns_outgoing_mail()) {
+                    let Some(earlier_row) = earlier_rows.next() else {
+                        return;
+                    };
+                    *row = earlier_row;
+                }
+            }
+
+            let result = DnsResult::from_check(server, check.tenant, check.domain, Ok(rows)).await;
+            self.keep_dns_result(check.tenant, &check.domain.name, result);
+        })
     }
 }
 

@@ -103,6 +103,13 @@ impl CheckedRecord {
         self.result == CheckResult::Fails || self.record.state_code == DnsState::NotChecked
     }
 
+    /// Whether this row is about the server's own way out, which is no matter of the domain's zone.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn concerns_outgoing_mail(&self) -> bool {
+        self.purpose == Purpose::Outgoing
+    }
+
     /// Whether the record matters for the flow of mail. Mail works without the records that help to set up mail programs.
     #[must_use]
     pub fn concerns_mail(&self) -> bool {

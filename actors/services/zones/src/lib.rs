@@ -7,6 +7,7 @@
 
 mod check;
 mod enforce;
+mod observer;
 mod operations;
 mod publish;
 mod publisher;
@@ -14,6 +15,7 @@ mod publisher;
 pub use self::{
     check::{CheckResult, CheckedRecord, Checker, Purpose},
     enforce::{DomainEnforce, Readiness},
+    observer::{CheckObserver, FinishedCheck},
     operations::{DomainCheck, DomainDns},
     publish::{
         Publishing, failures,

@@ -1,5 +1,7 @@
 //! The operations `domain dns` and `domain check`.
 
+use std::sync::Arc;
+
 use config::Config;
 use directory::{dns::zone_file, find_domain, host_names::HostNames};
 use message::DomainName;
@@ -8,7 +10,7 @@ use runtime::admin::{AdminContext, Arg, Call, Operation};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::{CheckedRecord, Checker, check::is_in_zone, publish::renaming};
+use crate::{CheckObserver, CheckedRecord, Checker, FinishedCheck, check::is_in_zone, publish::renaming};
 
 /// Show the DNS records that a domain needs, as lines of a zone file, and check which of them are published
 #[derive(Deserialize, JsonSchema)]
@@ -85,6 +87,7 @@ impl Operation for DomainCheck {
     async fn run(self, context: &AdminContext, call: &Call) -> Result<Self::Answer, Problem> {
         let (tenant, domain) = find_domain(context, &self.domain).await?;
         let is_operator = context.store.tenant().is_none() && call.caller.scopes.has(Scope::ServerWrite);
+        let has_usual_outgoing_test = is_operator && self.probe.is_none();
         let mut config = Config::clone(&context.config());
         if let Some(probe) = self.probe {
             if !is_operator {
@@ -98,7 +101,18 @@ impl Operation for DomainCheck {
         let server = context.of_tenant(None);
         let mut checker = Checker::new(&server, &config);
         checker.tries_routes = is_operator;
-        checker.check(tenant, &domain).await
+        let rows = checker.check(tenant, &domain).await?;
+
+        if let Ok(observer) = context.service::<Arc<dyn CheckObserver>>() {
+            let check = FinishedCheck {
+                tenant,
+                domain: &domain,
+                rows: &rows,
+                has_usual_outgoing_test,
+            };
+            observer.observe(&server, check).await;
+        }
+        Ok(rows)
     }
 
     fn exit(rows: &Self::Answer) -> Exit {
