@@ -55,6 +55,8 @@ pub struct RoutineChecks {
 pub(crate) struct CheckResults {
     pub(crate) surveys: HashMap<(TenantId, Survey), SurveyResult>,
     pub(crate) dns: HashMap<TenantId, BTreeMap<DomainName, DnsResult>>,
+    /// Whether a round has checked the DNS records of all domains since the start. Until then, `dns` may have only single domains.
+    pub(crate) has_dns_round: bool,
     pub(crate) backup: LastBackup,
     /// The DNS lists that have failed their test entries.
     pub(crate) lists: Vec<(String, ListFault)>,
@@ -152,6 +154,7 @@ impl RoutineChecks {
                 results.retain(|name, _| existing.contains(name));
             }
         }
+        self.results().has_dns_round = true;
         Ok(())
     }
 
@@ -179,10 +182,12 @@ impl CheckObserver for RoutineChecks {
 
             // Keep what the routine check knows about outgoing mail, or a tenant's check would end the alert about a closed port 25.
             let mut rows = check.rows.to_vec();
+            let mut outgoing_tested_at = None;
             if !check.has_usual_outgoing_test {
                 let Some(earlier) = self.dns_result(check.tenant, &check.domain.name) else {
                     return;
                 };
+                outgoing_tested_at = Some(earlier.at);
                 let mut earlier_rows = earlier.outgoing.into_iter();
                 for row in rows.iter_mut().filter(|row| row.concerns_outgoing_mail()) {
                     let Some(earlier_row) = earlier_rows.next() else {
@@ -192,7 +197,9 @@ impl CheckObserver for RoutineChecks {
                 }
             }
 
-            let result = DnsResult::from_check(server, check.tenant, check.domain, Ok(rows)).await;
+            // The result is as old as its oldest row. Otherwise frequent checks would put off the routine test of outgoing mail for ever.
+            let mut result = DnsResult::from_check(server, check.tenant, check.domain, Ok(rows)).await;
+            result.at = outgoing_tested_at.unwrap_or(result.at);
             self.keep_dns_result(check.tenant, &check.domain.name, result);
         })
     }

@@ -343,6 +343,10 @@ fn add_dns(
         _ => Some(format!("no check fails for {domains}")),
     };
     let kinds = [AttentionKind::Dns, AttentionKind::TlsReport];
+    if has_new_domain && !checks.results().has_dns_round {
+        // After a restart, the check of one domain must not resolve the saved alerts of the others.
+        report.unchecked.extend(kinds);
+    }
     if let Some(mut result) = result {
         if !unchecked.is_empty() {
             result += &format!("; not checked: {}", Vec::from_iter(unchecked).join(", "));

@@ -103,7 +103,7 @@ impl CheckedRecord {
         self.result == CheckResult::Fails || self.record.state_code == DnsState::NotChecked
     }
 
-    /// Whether this row is about the server's own way out, which is no matter of the domain's zone.
+    /// Whether this row reports the test of outgoing connections, to port 25 or to the smart host.
     #[doc(hidden)]
     #[must_use]
     pub fn concerns_outgoing_mail(&self) -> bool {
