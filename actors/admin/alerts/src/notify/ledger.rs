@@ -43,7 +43,8 @@ pub(super) struct Symptom {
     pub(super) evidence: String,
     /// A command of the shell that helps.
     pub(super) command: String,
-    /// What tells this problem from others of the same alert. Only nodes and the saved alerts have it.
+    /// What tells this problem from others of the same alert. It is saved and exchanged between nodes, but never shown or sent to
+    /// receivers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub(super) cause: Option<String>,
@@ -211,7 +212,7 @@ impl Observation {
 impl AlertLedger {
     pub(super) fn update(&mut self, observed: &Observation, config: &Config, now: Timestamp) {
         self.alerts
-            .retain_mut(|alert| alert.update(observed, config.alerts.resolve_after, now));
+            .retain_mut(|alert| alert.update(observed, config, now));
         for symptom in &observed.problems {
             if !self.alerts.iter().any(|it| it.symptom.alert == symptom.alert) && self.make_room(symptom) {
                 self.alerts.push(OpenAlert {
@@ -353,8 +354,9 @@ impl OpenAlert {
     }
 
     /// Updates the alert's phase from an observation. Returns whether the alert is kept.
-    fn update(&mut self, observed: &Observation, resolve_after: Duration, now: Timestamp) -> bool {
+    fn update(&mut self, observed: &Observation, config: &Config, now: Timestamp) -> bool {
         use AlertPhase::{Firing, Pending, Recovering, Resolved};
+        let resolve_after = config.alerts.resolve_after;
         let same = observed
             .problems
             .iter()
@@ -363,7 +365,7 @@ impl OpenAlert {
             if matches!(self.phase, Pending | Resolved(_)) {
                 tracing::warn!(target: "angarium::admin", alert = found.alert, what = found.what, "an alert is firing");
             }
-            self.follow_cause(found, resolve_after, now);
+            self.follow_cause(found, config, now);
             (self.symptom, self.phase) = (found.clone(), Firing);
             return true;
         }
@@ -389,9 +391,9 @@ impl OpenAlert {
     }
 
     /// Makes the alert due again if two rounds in a row have found another cause than the one that the receivers know. Causes that take
-    /// turns are sent at most once in each `pause`.
-    fn follow_cause(&mut self, found: &Symptom, pause: Duration, now: Timestamp) {
-        // An alert that an earlier version has saved has no cause.
+    /// turns are sent at most once in each period of `alerts.resolve_after`.
+    fn follow_cause(&mut self, found: &Symptom, config: &Config, now: Timestamp) {
+        // There is nothing to correct if no receiver has the alert yet, or if an earlier version has saved it without a cause.
         if self.sent.is_empty() || self.told_cause.is_none() {
             self.told_cause.clone_from(&found.cause);
             return;
@@ -399,12 +401,19 @@ impl OpenAlert {
 
         let is_new = found.cause.is_some() && found.cause != self.told_cause;
         let is_confirmed = found.cause == self.symptom.cause;
+        let pause = config.alerts.resolve_after;
         let has_paused = self.retold_at.is_none_or(|at| is_due(at + pause, pause, now));
         if is_new && is_confirmed && has_paused {
             self.told_cause.clone_from(&found.cause);
             self.retold_at = Some(now);
-            for confirmed in self.sent.values_mut() {
-                *confirmed = None;
+            for (name, confirmed) in &mut self.sent {
+                if config
+                    .notify
+                    .get(name)
+                    .is_some_and(|receiver| found.is_wanted_by(name, receiver))
+                {
+                    *confirmed = None;
+                }
             }
         }
     }
@@ -421,9 +430,9 @@ mod tests {
 
     /// Each letter is a round of one minute: a warning, an error, a warning with another cause (c), no problem (.), or no result (?).
     /// Capitals are silenced; in the rounds of `down`, the receiver fails. Returns what it gets in each round.
-    fn story(rounds: &str, down: std::ops::Range<usize>) -> String {
+    fn story(receiver: AlertReceiver, rounds: &str, down: std::ops::Range<usize>) -> String {
         let (mut config, mut ledger) = (Config::default(), AlertLedger::default());
-        config.notify.insert("chat".to_owned(), AlertReceiver::default());
+        config.notify.insert("chat".to_owned(), receiver);
         let round = |(minute, letter): (usize, char)| {
             let (now, mut observed) = (Timestamp::from_secs(60 * minute as u64), Observation::default());
             let symptom = |level, cause: &str| Symptom {
@@ -498,7 +507,20 @@ mod tests {
              " w   w"),
         ];
         for (rounds, down, expected) in stories {
-            assert_eq!(story(rounds, down), expected, "{rounds}");
+            assert_eq!(
+                story(AlertReceiver::default(), rounds, down),
+                expected,
+                "{rounds}"
+            );
         }
+    }
+
+    #[test]
+    fn a_receiver_of_errors_does_not_hear_of_a_cause_that_is_a_warning() {
+        let receiver = AlertReceiver {
+            warnings: false,
+            ..AlertReceiver::default()
+        };
+        assert_eq!(story(receiver, "eeccc", 0..0), " e   ");
     }
 }
