@@ -129,8 +129,8 @@ pub(super) fn check_config(config: &Config) -> anyhow::Result<ExitCode> {
     print_valid(config, &unchecked)
 }
 
-/// Checks the certificates, keys and secrets. If root runs the check, the owner of the data directory must be able to read them, because
-/// `serve` changes to that user.
+/// Checks the certificates, keys and secrets. If root runs the check, warns of those that the owner of the data directory cannot read,
+/// because `serve` changes to that user.
 fn check_files(config: &Config) -> anyhow::Result<()> {
     let data = &config.server.data;
     let as_whom = privileges::other_owner_name(data)
