@@ -594,6 +594,37 @@ def a_cluster_reports_once_and_also_without_a_quorum(world):
     assert told("crash:three") == once, "a new leader repeats nothing, and a node that is down resolves nothing"
 
 
+def a_changed_cause_is_sent_again(world):
+    def told(words):
+        return [it for it in world.got["webhook"] if it.body["alert"] == "cluster:three" and words in it.body["what"]]
+
+    nodes = cluster(world, lambda name: world.start(*world.receiver("webhook"), f"server.hostname={name}.example", name=name))
+    world.got["webhook"].clear()
+    nodes["one"].shell("cluster", "drain", "three")
+    [drained, *_] = until("the drained node is reported", lambda: told("takes no new sessions"), 60)
+
+    kill(nodes["three"].process)
+    [down, *_] = until("its end is reported", lambda: told("does not answer"), 60)
+    assert (down.body["type"], down.body["since"]) == ("alert.firing", drained.body["since"]), down
+
+
+def the_check_of_one_domain_resolves_no_alert_of_another(world):
+    def told(domain):
+        return [it.body["type"] for it in world.got["webhook"] if it.body["alert"] == f"dns:default:{domain}"]
+
+    settings = [*world.receiver("webhook"), f'outbound.dns=["127.0.0.1:{world.dns()}"]']
+    server = world.start(*settings, accounts=["alice@example.org", "bob@example.net"])
+    server.shell("domain", "check", "example.net", status=1)
+    until("the result of the command is an alert", lambda: alerts(server).get("dns:default:example.net", {}).get("sent_to"), 60)
+
+    assert server.end() == 0
+    server = world.start(*settings)
+    server.shell("domain", "check", "example.org", status=1)
+    until("the other domain has an alert", lambda: told("example.org"), 60)
+    world.rounds()
+    assert told("example.net") == ["alert.firing"], told("example.net")
+
+
 def prometheus_has_the_same_alert(world):
     subprocess.run(["promtool", "check", "rules", RULES], check=True, capture_output=True)
     labels = {"rule": "disk", "severity": "warning"}
@@ -651,6 +682,8 @@ CHECKS = [
     a_receiver_that_hangs_does_not_stop_the_heartbeat,
     a_cluster_tells_the_postmaster_once,
     a_cluster_reports_once_and_also_without_a_quorum,
+    a_changed_cause_is_sent_again,
+    the_check_of_one_domain_resolves_no_alert_of_another,
     prometheus_has_the_same_alert,
 ]
 
