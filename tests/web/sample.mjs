@@ -18,7 +18,7 @@ const MAIL = [
 export const TOUR = {
   Today: null, Messages: 'Stair treads', Refusals: 'No such mailbox', Queue: 'Held', Accounts: at('nora'), Groups: at('desk'), Aliases: at('sales'),
   Lists: at('team'), Domains: DOMAIN, Organisation: null, Tenants: 'default',
-  Alerts: null, Connections: null, Supervision: 'sweeper', Store: null, Certificates: 'Valid', Edges: null, Secrets: null, Settings: null, Webhooks: '/mail', Audit: 'Suspend', 'Personal data': null, Security: null, Tokens: 'provisioning',
+  Alerts: null, Connections: null, Supervision: 'sweeper', Store: null, Certificates: 'Self-signed', Edges: null, Secrets: null, Settings: null, Webhooks: '/mail', Audit: 'Suspend', 'Personal data': null, Security: null, Tokens: 'provisioning',
 };
 
 export async function fill(server) {
