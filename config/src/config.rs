@@ -130,7 +130,7 @@ sections! {
     shards: BTreeMap<String, ShardConfig>,
     /// Object storage for old mail.
     bucket: BucketConfig,
-    /// Encryption of the data of messages.
+    /// Encryption at rest.
     encryption: EncryptionConfig,
     /// Delivery.
     queue: QueueConfig,

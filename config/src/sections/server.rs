@@ -45,7 +45,7 @@ section! {
         /// How long a stopping server waits for open sessions and deliveries before it ends them.
         drain_deadline: Duration = 10 * SECOND, Duration::ZERO..=HOUR;
 
-        /// Open connections of all listeners; further clients get 421. An idle connection needs about 10 KiB of memory.
+        /// Open connections of all listeners; further clients get 421. An idle connection needs 14 to 48 KiB of memory.
         max_connections: u32 = 32_768, 1..=1_000_000;
 
         /// The memory that the server keeps to, from "256MiB", not counting the page cache. It sets the defaults of store.cache

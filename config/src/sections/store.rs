@@ -105,7 +105,7 @@ section! {
 }
 
 section! {
-    /// Encryption of the data of messages. "angarium encryption enable" turns it on.
+    /// Encryption at rest. "angarium encryption enable" turns it on.
     pub struct EncryptionConfig: Node {
         /// The master key: at least 32 random characters, the same on all nodes of a cluster. If the secret changes, run
         /// "angarium encryption rotate" before the next restart.
