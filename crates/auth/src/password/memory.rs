@@ -1,6 +1,6 @@
 //! Argon2's working memory: wiped after each password hash, and kept for the next one.
 //!
-//! The first blocks follow from the password after little work, so somebody who reads them could test guesses cheaply.
+//! The blocks are intermediate results of the hash. Somebody who reads them can test guesses of the password with less work.
 //!
 //! The memory is kept because the allocator would often give the next hash other pages while it still holds those of the last. That
 //! costs another 19 MiB, and a page fault for each 4 KiB of them.
