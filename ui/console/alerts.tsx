@@ -157,8 +157,10 @@ const Traces = () => (
 export default function Alerts() {
   const overview = useData<'alert_list'>('/alerts', UPDATES);
   const open = overview.data?.alerts.length ?? 0;
+  // During an upgrade, the answer can come from a leader of version 1.1, which lacks this field.
+  const gaps = overview.data?.not_checked ?? [];
 
-  const show = ({ alerts, not_checked: gaps, silences, receivers }: Overview) => (
+  const show = ({ alerts, silences, receivers }: Overview) => (
     <div class="columns">
       <div>
         <Section title={t('Open alerts')}>{items({ data: alerts }, t('There are none.'), alertItem)}</Section>
