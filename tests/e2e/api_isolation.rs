@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, ensure};
+use message::Timestamp;
 use operation_schema::Scope;
 use serde_json::{Map, Value, json};
 use store::key::{KeyRange, Keyspace, PREFIX_OCTETS};
@@ -361,6 +362,9 @@ async fn everything(all: &[Described], api: &Http, own: &Objects) -> Result<Vec<
 async fn a_tenant_cannot_tell_whether_another_exists() -> Result<()> {
     let dns = testdns::DnsServer::without_signatures("").await;
     let node = Node::new(&[&format!("outbound.dns={}", dns.address)]).await?;
+    // The answer of `/today` changes when an hour begins, so the test gets a whole one.
+    node.set_time(Timestamp::parse_rfc3339("2100-01-01T12:00:00Z").context("no time")?);
+
     let all = described(&node).await?;
     let (api, own) = populate(&node, "alpha").await?;
     let alone = everything(&all, &api, &own).await?;
