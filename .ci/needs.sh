@@ -300,6 +300,32 @@ need_optimised() {
     export ANGARIUM=$CARGO_TARGET_DIR/$profile/angarium
 }
 
+# Installs the standard library for this target, unless the compiler has it.
+need_rust_target() {
+    [ -d "$(rustc --print target-libdir --target "$1")" ] || rustup target add "$1" || fail "install Rust's target $1"
+}
+
+# Builds the server for arm64 with the profile release, and sets ARM64_PROGRAM to it.
+need_arm64_program() {
+    local target=aarch64-unknown-linux-gnu
+    need_debian gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+    need_rust_target "$target"
+    need_node
+
+    CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc without_warnings cargo build --locked --release --target "$target"
+    export ARM64_PROGRAM=$CARGO_TARGET_DIR/$target/release/angarium
+}
+
+# Installs QEMU, and Debian's libraries for arm64 beside those of this machine.
+need_arm64_emulation() {
+    need_debian qemu-user qemu-user-static
+    if ! dpkg-query --show libc6:arm64 libgcc-s1:arm64 >/dev/null 2>&1; then
+        dpkg --add-architecture arm64
+        apt-get update -qq
+        DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends libc6:arm64 libgcc-s1:arm64
+    fi
+}
+
 # A build without pages, in a target directory of its own, so that it replaces none of today's programs. The profile is dev or release.
 install_release() {
     local commit=$1 profile=$2 directory=$3 work

@@ -100,6 +100,8 @@ dist             release  -        its second half, and the first steps with tha
 deb              release  -        the first steps with the program of the Debian package
 packages         release  -        the packages in a booted Debian and in Podman
 release-files    release  -        the command that makes a release; the first steps with its programs, and the static one as a service
+arm64-build      release  -        cargo build --release for arm64
+arm64            release  -        its package and image; under emulation the first steps, TLS, kills and the stored data of all releases
 cargo-install    release  -        cargo install of the last commit, and the first steps with that program
 '
 
@@ -871,6 +873,23 @@ step_release_files() {
     tar --extract --file "$files"/*-static.tar.gz --directory "$RUN"
     tests/interop/deployment/first_steps.sh "$RUN"/angarium-*-static/angarium
     test_packages "$files" static first_steps
+}
+
+step_arm64_build() {
+    need_arm64_program
+}
+
+step_arm64() {
+    [ "$(id -u)" -eq 0 ] || skip "the libraries of arm64 and Podman need root"
+    need_debian "${TOOLS[@]}" dpkg-dev ca-certificates podman runc postgresql libfaketime
+    need_conda seaweedfs weed
+    need_arm64_emulation
+    need_arm64_program
+    need_programs
+
+    # Compressing this program takes minutes.
+    DPKG_DEB_COMPRESSOR_TYPE=none packaging/release.py "$RUN/arm64" --program "$ARM64_PROGRAM"
+    WEED=$(command -v weed) tests/interop/deployment/arm64.py "$ANGARIUM" "$RUN/arm64"
 }
 
 step_workflow() {

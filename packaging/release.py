@@ -9,6 +9,7 @@ and the resolver of musl differ from what is tested."""
 
 import argparse
 import concurrent.futures
+import dataclasses
 import gzip
 import hashlib
 import io
@@ -16,6 +17,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import tarfile
 import tempfile
@@ -35,10 +37,43 @@ def run(*command, cwd=ROOT, env=None):
 # The time of all files: that of the commit.
 EPOCH = int(os.environ.get("SOURCE_DATE_EPOCH") or run("git", "log", "-1", "--format=%ct"))
 CREATED = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(EPOCH))
-TARGET = re.search(r"host: (\S+)", run("rustc", "-vV"))[1]
-ARCHITECTURE = run("dpkg", "--print-architecture")
-# Debian's packages of which the image contains files, with their architectures. The static program contains the two libraries.
-SYSTEM_PACKAGES = {"libc6": ARCHITECTURE, "libgcc-s1": ARCHITECTURE, "ca-certificates": "all"}
+
+
+@dataclasses.dataclass(frozen=True)
+class Platform:
+    """What a release is made for."""
+
+    # Debian's name of the processor.
+    architecture: str
+    # Rust's name of the processor and the system.
+    target: str
+    # The program that runs the platform's programs, if this machine cannot.
+    emulator: str | None = None
+
+    def run(self, program: pathlib.Path, *words: str) -> str:
+        return run(self.emulator, program, *words) if self.emulator else run(program, *words)
+
+    def system_packages(self) -> dict[str, str]:
+        """Debian's packages of which the image contains files, with their architectures. The static program contains the two libraries."""
+        return {"libc6": self.architecture, "libgcc-s1": self.architecture, "ca-certificates": "all"}
+
+
+THIS_MACHINE = Platform(run("dpkg", "--print-architecture"), re.search(r"host: (\S+)", run("rustc", "-vV"))[1])
+EMULATED_ARM64 = Platform("arm64", "aarch64-unknown-linux-gnu", "qemu-aarch64")
+# The field e_machine in the header of an ELF file for arm64.
+ELF_MACHINE_ARM64 = 183
+
+
+def platform_of(program: bytes) -> Platform:
+    is_for_arm64 = int.from_bytes(program[18:20], "little") == ELF_MACHINE_ARM64
+    if not is_for_arm64 or THIS_MACHINE.architecture == "arm64":
+        return THIS_MACHINE
+
+    # The libraries that come with the cross compiler get no security updates, so the image must not contain those.
+    installed = run("dpkg-query", "--show", "--showformat=${binary:Package} ${db:Status-Status}\\n").splitlines()
+    if not {"libc6:arm64 installed", "libgcc-s1:arm64 installed"} <= set(installed) or not shutil.which(EMULATED_ARM64.emulator):
+        raise SystemExit("a program for arm64 needs the packages qemu-user, libc6:arm64 and libgcc-s1:arm64; see docs/development/releasing.md")
+    return EMULATED_ARM64
 
 
 def sha256(content):
@@ -67,8 +102,8 @@ def build(target_directory, is_static):
         "SOURCE_DATE_EPOCH": str(EPOCH),
     }
     # With --target the flags do not apply to procedural macros, which cannot be static.
-    run("cargo", "build", "--profile", "dist", "--locked", "--bin", "angarium", "--target", TARGET, env=environment)
-    return (target_directory / TARGET / "dist/angarium").read_bytes()
+    run("cargo", "build", "--profile", "dist", "--locked", "--bin", "angarium", "--target", THIS_MACHINE.target, env=environment)
+    return (target_directory / THIS_MACHINE.target / "dist/angarium").read_bytes()
 
 
 def build_both(target_directory: str) -> tuple[bytes, bytes]:
@@ -82,17 +117,20 @@ def build_both(target_directory: str) -> tuple[bytes, bytes]:
     return dynamic.result(), static.result()
 
 
-def libraries(program):
+def libraries(platform, program):
     """The paths of the shared libraries that a program needs, with the loader."""
     if "(NEEDED)" not in run("readelf", "--dynamic", program):
         return []
-    return re.findall(r"(/\S+) \(0x", run("ldd", program))
+    # ldd sets the same variable, but takes only programs of this machine.
+    listing = [platform.emulator, "-E", "LD_TRACE_LOADED_OBJECTS=1"] if platform.emulator else ["ldd"]
+    return re.findall(r"(/\S+) \(0x", run(*listing, program))
 
 
-def crates(metadata):
+def crates(platform, metadata):
     """The crates that the program is made of, without those of tests and build scripts."""
     # cargo metadata also resolves the optional dependencies that only tests enable.
-    tree = run("cargo", "tree", "--locked", "--package", "angarium", "--edges", "normal", "--prefix", "none", "--format", "{p}")
+    options = ["--target", platform.target, "--edges", "normal", "--prefix", "none", "--format", "{p}"]
+    tree = run("cargo", "tree", "--locked", "--package", "angarium", *options)
     used = {tuple(line.split()[:2]) for line in tree.splitlines()}
     packages = [it for it in metadata["packages"] if (it["name"], "v" + it["version"]) in used]
     return sorted(packages, key=lambda it: (it["name"], it["version"]))
@@ -108,7 +146,7 @@ def page_notices():
         return pathlib.Path(work, "pages/licences.txt").read_text()
 
 
-def bill_of_materials(metadata, packages, notices):
+def bill_of_materials(platform, metadata, packages, notices):
     """In CycloneDX 1.5. The crates of this workspace count as one component."""
     lock = re.findall(r'name = "(.*)"\nversion = "(.*)"\nsource = .*\nchecksum = "(.*)"', (ROOT / "Cargo.lock").read_text())
     checksums = {(name, version): checksum for name, version, checksum in lock}
@@ -135,7 +173,7 @@ def bill_of_materials(metadata, packages, notices):
         component = {"name": name, "version": version, "licenses": [{"expression": licence}]}
         components.append({"type": "library", "bom-ref": purl, "purl": purl} | component)
         needs["angarium"].add(purl)
-    for name, architecture in SYSTEM_PACKAGES.items():
+    for name, architecture in platform.system_packages().items():
         version = run("dpkg-query", "--show", "--showformat=${Version}", f"{name}:{architecture}")
         purl = f"pkg:deb/debian/{name}@{version.replace('+', '%2B')}?arch={architecture}"
         components.append({"type": "library", "bom-ref": purl, "purl": purl, "name": name, "version": version})
@@ -183,10 +221,10 @@ def compress(content):
     return gzip.compress(content, 6, mtime=0)
 
 
-def manuals(program: pathlib.Path, zsh_directory: str) -> dict[str, bytes]:
+def manuals(platform: Platform, program: pathlib.Path, zsh_directory: str) -> dict[str, bytes]:
     """The man page and the completion scripts, by their paths below /usr or /usr/local, where zsh uses different directories."""
     def printed(*words: str) -> bytes:
-        return (run(program, *words) + "\n").encode()
+        return (platform.run(program, *words) + "\n").encode()
 
     return {
         "share/man/man1/angarium.1.gz": compress(printed("man")),
@@ -203,12 +241,12 @@ def control_fields(version: str) -> dict[str, str]:
     }
 
 
-def debian_package(program, version, documents, work):
+def debian_package(platform, program, version, documents, work):
     files = {
         "usr/bin/angarium": program.read_bytes(),
         "usr/lib/sysusers.d/angarium.conf": (PACKAGING / "debian/sysusers.conf").read_bytes(),
         **{f"usr/share/doc/angarium/{name}": content for name, content in documents.items()},
-        **{f"usr/{path}": content for path, content in manuals(program, "vendor-completions").items()},
+        **{f"usr/{path}": content for path, content in manuals(platform, program, "vendor-completions").items()},
     }
     for unit in tracked_files(ROOT / "docs/systemd"):
         files[f"lib/systemd/system/{unit.name}"] = unit.read_bytes().replace(b"/usr/local/bin/", b"/usr/bin/")
@@ -216,11 +254,12 @@ def debian_package(program, version, documents, work):
     (work / "debian").mkdir()
     (work / "debian/control").touch()
     (work / "DEBIAN").mkdir()
+    needed = run("dpkg-shlibdeps", "-O", program, cwd=work, env=os.environ | {"DEB_HOST_ARCH": platform.architecture})
     control = (PACKAGING / "debian/control").read_text().format(
         **control_fields(version),
-        architecture=ARCHITECTURE,
+        architecture=platform.architecture,
         size=sum(map(len, files.values())) // 1024,
-        libraries=run("dpkg-shlibdeps", "-O", program, cwd=work).removeprefix("shlibs:Depends="),
+        libraries=needed.removeprefix("shlibs:Depends="),
     )
     md5sums = "".join(f"{hashlib.md5(files[path]).hexdigest()}  {path}\n" for path in sorted(files))
     files |= {"DEBIAN/control": control.encode(), "DEBIAN/md5sums": md5sums.encode()}
@@ -266,9 +305,9 @@ def root_certificates() -> bytes:
     return b"".join(pathlib.Path(path).read_bytes().strip() + b"\n" for path in paths)
 
 
-def image(program, version, documents):
+def image(platform, program, version, documents):
     """An OCI image layout, with the manifest.json that older versions of "docker load" need."""
-    files = {path.lstrip("/"): pathlib.Path(path).read_bytes() for path in libraries(program)} | {
+    files = {path.lstrip("/"): pathlib.Path(path).read_bytes() for path in libraries(platform, program)} | {
         "usr/bin/angarium": program.read_bytes(),
         "etc/passwd": f"root:x:0:0::/:\nangarium:x:{UID}:{UID}::/var/lib/angarium:\n".encode(),
         "etc/group": f"root:x:0:\nangarium:x:{UID}:\n".encode(),
@@ -286,7 +325,7 @@ def image(program, version, documents):
     layers = [blob("layer.v1.tar+gzip", compress(layer))]
     config = blob("config.v1+json", {
         "created": CREATED,
-        "architecture": ARCHITECTURE,
+        "architecture": platform.architecture,
         "os": "linux",
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{sha256(layer)}"]},
         "config": {
@@ -318,18 +357,19 @@ def directory(path):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("output", type=pathlib.Path, help="a new directory for the files")
-    parser.add_argument("--program", type=pathlib.Path, help="package this program instead of compiling one; there is no static program then")
+    parser.add_argument("--program", type=pathlib.Path, help="package this program, which may be for arm64, instead of compiling two")
     options = parser.parse_args()
     os.umask(0o022)
     if options.output.exists():
         raise SystemExit(f"{options.output} exists")
-    metadata = json.loads(run("cargo", "metadata", "--locked", "--format-version=1", "--filter-platform", TARGET))
-    packages = crates(metadata)
-    system = [pathlib.Path(f"/usr/share/doc/{name}/copyright").read_bytes() for name in SYSTEM_PACKAGES]
+    platform = platform_of(options.program.read_bytes()) if options.program else THIS_MACHINE
+    metadata = json.loads(run("cargo", "metadata", "--locked", "--format-version=1", "--filter-platform", platform.target))
+    packages = crates(platform, metadata)
+    system = [pathlib.Path(f"/usr/share/doc/{name}/copyright").read_bytes() for name in platform.system_packages()]
     notices = page_notices()
     documents = {
         "copyright": licences(packages) + b"\n" + notices.encode(),
-        "bom.cdx.json": bill_of_materials(metadata, packages, notices),
+        "bom.cdx.json": bill_of_materials(platform, metadata, packages, notices),
         "angarium.toml": (ROOT / "config/angarium.toml").read_bytes(),
     }
     with_system = documents | {"copyright.system": b"\n".join(system)}
@@ -339,25 +379,25 @@ def main():
         program = work / "angarium"
         program.write_bytes(dynamic)
         program.chmod(0o755)
-        version = run(program, "version").split()[1]
+        version = platform.run(program, "version").split()[1]
         chart = directory(PACKAGING / "helm/angarium")
         chart["angarium/Chart.yaml"] = re.sub(rb"(?m)^(version|appVersion): .*", rb"\1: " + version.encode(), chart["angarium/Chart.yaml"])
         files = {
-            f"angarium_{version}_{ARCHITECTURE}.deb": debian_package(program, version, documents, work),
+            f"angarium_{version}_{platform.architecture}.deb": debian_package(platform, program, version, documents, work),
             f"angarium-mta_{version}_all.deb": mta_package(version, work),
-            f"angarium-{version}-{ARCHITECTURE}.oci.tar": image(program, version, with_system),
+            f"angarium-{version}-{platform.architecture}.oci.tar": image(platform, program, version, with_system),
             f"angarium-{version}-chart.tgz": compress(tar(chart)),
             f"angarium-{version}.cdx.json": documents["bom.cdx.json"],
         }
         if static:
             program.write_bytes(static)
-            if libraries(program):
+            if libraries(platform, program):
                 raise SystemExit("the static program needs shared libraries")
             run(program, "version")
             content = with_system | {"angarium": program.read_bytes(), "sysusers.conf": (PACKAGING / "debian/sysusers.conf").read_bytes()}
             content |= {unit.name: unit.read_bytes() for unit in tracked_files(ROOT / "docs/systemd")}
-            content |= manuals(program, "site-functions")
-            name = f"angarium-{version}-{ARCHITECTURE}-static"
+            content |= manuals(platform, program, "site-functions")
+            name = f"angarium-{version}-{platform.architecture}-static"
             files[f"{name}.tar.gz"] = compress(tar({f"{name}/{path}": it for path, it in content.items()}))
     files["SHA256SUMS"] = "".join(f"{sha256(files[name])}  {name}\n" for name in sorted(files)).encode()
     options.output.mkdir(parents=True)

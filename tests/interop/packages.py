@@ -132,6 +132,8 @@ def make_debian(root):
     indexes = ["Origin: Debian", "Identifier: Packages"]
     sources = run("apt-get", "-qq", "indextargets", "--format=deb $(REPO_URI) $(RELEASE) $(COMPONENT)", *indexes)
     assert sources, "apt knows no sources of Debian: run apt-get update"
+    # Apt names a source once for each architecture that this machine has packages of.
+    sources = "\n".join(dict.fromkeys(sources.splitlines()))
     # Such as a proxy.
     settings = [it for it in run("apt-config", "dump").splitlines() if it.startswith(("Acquire::http", "Acquire::Check"))]
     options = [f"--aptopt={it}" for it in [*settings, 'Acquire::Retries "5";']] + ["--dpkgopt=force-unsafe-io", "--variant=apt"]

@@ -262,5 +262,6 @@ CHECKS = [
 ]
 
 if __name__ == "__main__":
+    chosen = [check for check in CHECKS if not sys.argv[2:] or any(word in check.__name__ for word in sys.argv[2:])]
     with tempfile.TemporaryDirectory() as directory, contextlib.chdir(directory), Postgres(syncs=False) as server:
-        sys.exit(run_checks(CHECKS, server))
+        sys.exit(run_checks(chosen, server))
