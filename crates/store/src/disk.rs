@@ -7,8 +7,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use rustix::fs::OFlags;
-
 /// Whether a write has failed for lack of space or quota.
 #[must_use]
 pub fn is_full(error: &io::Error) -> bool {
@@ -172,17 +170,24 @@ pub(crate) fn check_durable(path: &Path) -> io::Result<()> {
     let cached = File::open(path)?;
     cached.sync_all()?;
 
-    let mut direct = OpenOptions::new();
-    direct
-        .read(true)
-        .custom_flags(OFlags::DIRECT.bits().cast_signed());
-    match direct.open(path) {
+    match open_for_direct_io(path) {
         Ok(stored) => require_same_content(&cached, &stored),
         Err(error) if error.kind() == ErrorKind::InvalidInput => {
             tracing::warn!(path = %path.display(), "no direct I/O: data that an earlier sync failed to write is not repaired");
             Ok(())
         }
         Err(error) => Err(error),
+    }
+}
+
+/// Opens a file so that reads bypass the page cache. Fails with [`ErrorKind::InvalidInput`] where that is not possible.
+fn open_for_direct_io(path: &Path) -> io::Result<File> {
+    cfg_select! {
+        target_os = "linux" => {
+            let direct = rustix::fs::OFlags::DIRECT.bits().cast_signed();
+            OpenOptions::new().read(true).custom_flags(direct).open(path)
+        }
+        _ => Err(io::Error::new(ErrorKind::InvalidInput, path.display().to_string())),
     }
 }
 

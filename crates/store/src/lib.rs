@@ -46,6 +46,7 @@ mod chunk;
 mod cipher;
 mod committer;
 mod encryption_pass;
+mod file_hints;
 mod format;
 mod layout;
 mod literal;

@@ -3,29 +3,23 @@
 //!
 //! Prefetching is only advice. Its failures are ignored, because the reads that follow report them.
 
-use std::{
-    collections::BTreeMap,
-    fs::File,
-    io::{self, IoSliceMut},
-    num::NonZeroU64,
-    path::PathBuf,
-    task::{Context, Poll, Waker},
-};
+#[cfg(not(target_os = "linux"))]
+mod elsewhere;
+#[cfg(target_os = "linux")]
+mod linux;
 
-use a10::{AsyncFd, Ring, fs::AdviseFlag};
-use rustix::{
-    fs::{Advice, fadvise},
-    io::{ReadWriteFlags, preadv2},
-};
+use std::{collections::BTreeMap, io, path::PathBuf};
+
+#[cfg(not(target_os = "linux"))]
+use elsewhere as system;
+#[cfg(target_os = "linux")]
+use linux as system;
 
 /// How many messages to prefetch at once.
 pub const MESSAGES_AT_ONCE: usize = 64;
 
 /// The most bytes that are prefetched at once, because other reads have to wait behind the prefetch.
 const MAX_PREFETCH_BYTES: u64 = 16 << 20;
-
-/// The number of operations that fit into the submission queue of an io_uring.
-const RING_ENTRIES: u32 = 256;
 
 /// The range in a file where a value is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,19 +51,19 @@ impl PrefetchMethod {
     /// # Errors
     /// Fails if the kernel is older than Linux 6.6, or forbids io_uring.
     pub fn io_uring() -> io::Result<Self> {
-        new_ring().map(|_| Self::IoUring)
+        system::check_io_uring().map(|()| Self::IoUring)
     }
 
     /// Prefetches these file ranges. `None` stands for a value that needs no read of its own.
     pub(crate) fn prefetch(self, values: impl Iterator<Item = Option<FileRange>>) {
-        let ranges = collect_uncached_ranges(values, is_cached);
+        let ranges = collect_uncached_ranges(values, system::is_cached);
         if ranges.is_empty() {
             return;
         }
 
         let advised = match self {
-            Self::SystemCalls => prefetch_with_fadvise(&ranges),
-            Self::IoUring => prefetch_with_io_uring(&ranges),
+            Self::SystemCalls => system::prefetch_with_fadvise(&ranges),
+            Self::IoUring => system::prefetch_with_io_uring(&ranges),
         };
         if let Err(why) = advised {
             tracing::debug!(target: "angarium::store", %why, "cannot prefetch");
@@ -97,60 +91,6 @@ fn collect_uncached_ranges(
         }
     }
     ranges
-}
-
-fn is_cached(range: &FileRange) -> bool {
-    let mut byte = [0];
-    let buffers = &mut [IoSliceMut::new(&mut byte)];
-    File::open(&range.path)
-        .is_ok_and(|file| preadv2(file, buffers, range.offset, ReadWriteFlags::NOWAIT).is_ok())
-}
-
-fn prefetch_with_fadvise(ranges: &RangesByFile) -> io::Result<()> {
-    for (path, ranges) in ranges {
-        let file = File::open(path)?;
-        for &(offset, length) in ranges {
-            fadvise(&file, offset, NonZeroU64::new(length.into()), Advice::WillNeed)?;
-        }
-    }
-    Ok(())
-}
-
-/// Prefetches with io_uring. Each call sets up a ring of its own, which costs less than one read from the disk.
-fn prefetch_with_io_uring(ranges: &RangesByFile) -> io::Result<()> {
-    let mut ring = new_ring()?;
-    let mut files = Vec::new();
-    for (path, ranges) in ranges {
-        files.push((AsyncFd::new(File::open(path)?.into(), ring.sq()), ranges));
-    }
-
-    let mut operations = Vec::new();
-    for (file, ranges) in &files {
-        let advise = |&(offset, length)| Box::pin(file.advise(offset, length, AdviseFlag::WILL_NEED));
-        operations.extend(ranges.iter().map(advise));
-    }
-
-    // The first poll of an operation submits it, if the ring has room. Keep polling until all operations have completed.
-    let mut context = Context::from_waker(Waker::noop());
-    let mut result = Ok(());
-    loop {
-        operations.retain_mut(|operation| match operation.as_mut().poll(&mut context) {
-            Poll::Pending => true,
-            Poll::Ready(Ok(())) => false,
-            Poll::Ready(failure) => {
-                result = failure;
-                false
-            }
-        });
-        if operations.is_empty() {
-            return result;
-        }
-        ring.poll(None)?;
-    }
-}
-
-fn new_ring() -> io::Result<Ring> {
-    Ring::config().with_submission_queue_size(RING_ENTRIES).build()
 }
 
 #[cfg(test)]

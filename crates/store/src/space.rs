@@ -13,7 +13,9 @@ use std::{
 };
 
 use parking_lot::{Mutex, MutexGuard};
-use rustix::fs::{FallocateFlags, fallocate, statvfs};
+use rustix::fs::statvfs;
+
+use crate::file_hints;
 
 /// Whether there is enough free space for new messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -200,7 +202,7 @@ impl SpaceGauge {
             fs::remove_file(&self.file)
         } else if !exists && free / 2 >= needed {
             File::create(&self.file)
-                .and_then(|file| allocate(&file, file_octets))
+                .and_then(|file| file_hints::preallocate(&file, file_octets))
                 .inspect_err(|_| drop(fs::remove_file(&self.file)))
         } else {
             Ok(())
@@ -216,14 +218,6 @@ impl std::fmt::Debug for SpaceGauge {
         f.debug_struct("SpaceGauge")
             .field("free", &self.free)
             .finish_non_exhaustive()
-    }
-}
-
-fn allocate(file: &File, octets: u64) -> io::Result<()> {
-    match fallocate(file, FallocateFlags::empty(), 0, octets) {
-        // Some file systems cannot preallocate. The reserve file then stays empty.
-        Err(rustix::io::Errno::OPNOTSUPP) => Ok(()),
-        other => other.map_err(io::Error::from),
     }
 }
 

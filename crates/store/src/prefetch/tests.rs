@@ -1,5 +1,3 @@
-use std::fs;
-
 use super::*;
 
 fn range(file: &str, offset: u64, length: u32) -> Option<FileRange> {
@@ -38,9 +36,12 @@ fn ranges_are_collected_by_file_up_to_a_limit() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn the_kernel_takes_more_advice_than_a_ring_holds() {
+    use linux::{RING_ENTRIES, prefetch_with_fadvise, prefetch_with_io_uring};
+
     let file = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&file, vec![0; 4 << 20]).unwrap();
+    std::fs::write(&file, vec![0; 4 << 20]).unwrap();
     let offsets = (0..3 * u64::from(RING_ENTRIES)).map(|page| (page << 12, 100));
     let ranges = RangesByFile::from([(file.path().to_owned(), offsets.collect())]);
 

@@ -11,12 +11,12 @@ use std::{
 };
 
 use rustix::{
-    fs::{FallocateFlags, SeekFrom, fallocate, seek},
+    fs::{SeekFrom, seek},
     io::Errno,
 };
 
 use super::journal;
-use crate::{disk, engine::StoreError, space::SpaceGauge};
+use crate::{disk, engine::StoreError, file_hints, space::SpaceGauge};
 
 pub(super) struct Headroom {
     dir: PathBuf,
@@ -105,10 +105,8 @@ impl Headroom {
         }
 
         let missing = bytes - self.left;
-        match fallocate(&file, FallocateFlags::KEEP_SIZE, self.allocated_to, missing) {
-            Ok(()) | Err(Errno::OPNOTSUPP) => self.allocated_to += missing,
-            Err(error) => return Err(error.into()),
-        }
+        file_hints::preallocate_behind_end(&file, self.allocated_to, missing)?;
+        self.allocated_to += missing;
         Ok(())
     }
 }

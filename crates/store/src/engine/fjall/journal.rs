@@ -15,12 +15,16 @@ use std::{
 };
 
 use bytes::Bytes;
-use rustix::fs::{SeekFrom, seek};
+use rustix::{
+    fs::{SeekFrom, seek},
+    io::Errno,
+};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{
     disk,
     engine::{StoreError, Write, sequence},
+    file_hints,
     key::{Key, Keyspace},
 };
 
@@ -373,10 +377,10 @@ pub(super) fn salvage(
     Ok(())
 }
 
-/// Asks Linux to start writing the dirty pages of the newest journal, without waiting for them. See posix_fadvise(2).
+/// Starts to write the dirty pages of the newest journal, without waiting for them.
 pub(super) fn start_writeback(dir: &Path) -> io::Result<()> {
     if let Some(newest) = list_journal_paths(dir)?.last() {
-        rustix::fs::fadvise(File::open(newest)?, 0, None, rustix::fs::Advice::DontNeed)?;
+        file_hints::start_writeback(&File::open(newest)?)?;
     }
     Ok(())
 }
@@ -398,9 +402,14 @@ fn read_without_trailing_zeros(path: &Path) -> io::Result<Vec<u8>> {
     let file = File::open(path)?;
     // Most of the zeros are a hole in a sparse file. Find the end of the last data, so that the hole is not read.
     let mut end = 0;
-    while let Ok(data) = seek(&file, SeekFrom::Data(end)) {
-        end = seek(&file, SeekFrom::Hole(data))?;
-    }
+    let end = loop {
+        match seek(&file, SeekFrom::Data(end)) {
+            Ok(data) => end = seek(&file, SeekFrom::Hole(data))?,
+            Err(Errno::NXIO) => break end,
+            // The file system does not tell where the holes are, so all of the file is read.
+            Err(_) => break u64::MAX,
+        }
+    };
 
     let mut octets = vec![0; end.min(fs::metadata(path)?.len()) as usize];
     file.read_exact_at(&mut octets, 0)?;
