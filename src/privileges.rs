@@ -5,19 +5,31 @@
 //! The user changes before the log, the store and the listeners are opened, so no data is processed as root, and all files belong to
 //! the new user. The user is a command-line option and not a setting, because a reload cannot change it.
 
+#[cfg(not(target_os = "linux"))]
+mod elsewhere;
+#[cfg(target_os = "linux")]
+mod linux;
+
 use std::{fs, os::unix::fs::MetadataExt as _, panic::resume_unwind, path::Path, thread};
 
 use anyhow::{Context, bail, ensure};
-use nix::unistd::{User, getgrouplist};
-use rustix::{
-    process::{Gid, Uid, getegid, geteuid},
-    thread::{
-        CapabilitySet, CapabilitySets, capabilities, configure_capability_in_ambient_set, set_capabilities,
-        set_keep_capabilities, set_no_new_privs, set_thread_groups, set_thread_res_gid, set_thread_res_uid,
-    },
-};
+#[cfg(not(target_os = "linux"))]
+use elsewhere as system;
+#[cfg(target_os = "linux")]
+use linux as system;
+use nix::unistd::User;
+use rustix::process::{Gid, Uid, getegid, geteuid};
+pub(crate) use system::keep_over_exec;
+use system::{can_become_root, change, groups_of};
 
-const KEPT: CapabilitySet = CapabilitySet::NET_BIND_SERVICE;
+/// The rights of root that a thread keeps when it changes its user.
+#[derive(Clone, Copy)]
+enum Kept {
+    /// Binding ports below 1024.
+    LowPorts,
+    /// That, and reading every file.
+    LowPortsAndReading,
+}
 
 /// Switches to the user `name` and that user's groups, and gives up root permanently. Creates the data directory for the user if it is
 /// missing.
@@ -25,10 +37,10 @@ const KEPT: CapabilitySet = CapabilitySet::NET_BIND_SERVICE;
 /// # Errors
 /// Fails if the user does not exist or is root, or if this process may not change its user.
 pub fn become_user(name: &str, data: &Path) -> anyhow::Result<()> {
-    become_user_keeping(name, data, KEPT)
+    become_user_keeping(name, data, Kept::LowPorts)
 }
 
-fn become_user_keeping(name: &str, data: &Path, kept: CapabilitySet) -> anyhow::Result<()> {
+fn become_user_keeping(name: &str, data: &Path, kept: Kept) -> anyhow::Result<()> {
     let user = User::from_name(name)
         .with_context(|| format!("cannot look up the user {name:?}"))?
         .with_context(|| format!("there is no user {name:?}"))?;
@@ -41,16 +53,11 @@ fn become_user_keeping(name: &str, data: &Path, kept: CapabilitySet) -> anyhow::
         bail!("only root can become {name:?}");
     }
     create_directory(data, &user)?;
-    let c_name = std::ffi::CString::new(name)?;
-    let groups: Vec<Gid> = getgrouplist(&c_name, user.gid)
-        .with_context(|| format!("cannot look up the groups of {name:?}"))?
-        .into_iter()
-        .map(|group| Gid::from_raw(group.as_raw()))
-        .collect();
+    let groups = groups_of(&user).with_context(|| format!("cannot look up the groups of {name:?}"))?;
     change(uid, gid, &groups, kept).with_context(|| format!("cannot become {name:?}"))?;
     // Verify that the process cannot become root again, because security depends on that.
     ensure!(
-        set_thread_res_uid(Some(Uid::ROOT), Some(Uid::ROOT), Some(Uid::ROOT)).is_err() && geteuid() == uid,
+        !can_become_root() && geteuid() == uid,
         "the process can still become root"
     );
     Ok(())
@@ -62,10 +69,10 @@ fn become_user_keeping(name: &str, data: &Path, kept: CapabilitySet) -> anyhow::
 /// # Errors
 /// Fails if the user cannot be changed.
 pub fn become_owner(data: &Path) -> anyhow::Result<bool> {
-    become_owner_keeping(data, KEPT)
+    become_owner_keeping(data, Kept::LowPorts)
 }
 
-fn become_owner_keeping(data: &Path, kept: CapabilitySet) -> anyhow::Result<bool> {
+fn become_owner_keeping(data: &Path, kept: Kept) -> anyhow::Result<bool> {
     let Some(owner) = other_owner(data) else {
         return Ok(false);
     };
@@ -82,7 +89,7 @@ fn become_owner_keeping(data: &Path, kept: CapabilitySet) -> anyhow::Result<bool
 /// # Errors
 /// Fails if the user cannot be changed, or `work` fails.
 pub fn as_owner<T: Send>(data: &Path, work: impl FnOnce() -> anyhow::Result<T> + Send) -> anyhow::Result<T> {
-    as_owner_keeping(data, KEPT, work)
+    as_owner_keeping(data, Kept::LowPorts, work)
 }
 
 /// Like [`as_owner`], but `work` can still read every file that root can read. Child processes do not inherit this capability.
@@ -90,12 +97,12 @@ pub(crate) fn as_owner_reading_all<T: Send>(
     data: &Path,
     work: impl FnOnce() -> anyhow::Result<T> + Send,
 ) -> anyhow::Result<T> {
-    as_owner_keeping(data, KEPT | CapabilitySet::DAC_READ_SEARCH, work)
+    as_owner_keeping(data, Kept::LowPortsAndReading, work)
 }
 
 fn as_owner_keeping<T: Send>(
     data: &Path,
-    kept: CapabilitySet,
+    kept: Kept,
     work: impl FnOnce() -> anyhow::Result<T> + Send,
 ) -> anyhow::Result<T> {
     if other_owner(data).is_none() {
@@ -114,15 +121,14 @@ pub(crate) fn check_readable(name: &str, path: &Path) -> anyhow::Result<()> {
     let Some(user) = User::from_name(name)?.filter(|_| geteuid().is_root()) else {
         return Ok(());
     };
-    let groups = getgrouplist(&std::ffi::CString::new(name)?, user.gid)?;
-    let groups = Vec::from_iter(groups.into_iter().map(|group| Gid::from_raw(group.as_raw())));
+    let groups = groups_of(&user)?;
 
     let open = || {
         change(
             Uid::from_raw(user.uid.as_raw()),
             Gid::from_raw(user.gid.as_raw()),
             &groups,
-            KEPT,
+            Kept::LowPorts,
         )?;
         fs::File::open(path).map(drop).with_context(|| {
             format!(
@@ -144,41 +150,6 @@ pub(crate) fn other_owner_name(data: &Path) -> Option<String> {
 fn other_owner(data: &Path) -> Option<fs::Metadata> {
     let owner = fs::metadata(data.join("format")).or_else(|_| fs::metadata(data));
     owner.ok().filter(|owner| geteuid().is_root() && owner.uid() != 0)
-}
-
-/// Lets the capability that [`become_user`] has kept survive execve(2).
-pub(crate) fn keep_over_exec() -> rustix::io::Result<()> {
-    let held = capabilities(None)?;
-    if !held.permitted.contains(KEPT) || held.inheritable.contains(KEPT) {
-        return Ok(());
-    }
-    set_capabilities(
-        None,
-        CapabilitySets {
-            inheritable: KEPT,
-            ..held
-        },
-    )?;
-    configure_capability_in_ambient_set(KEPT, true)
-}
-
-fn change(uid: Uid, gid: Gid, groups: &[Gid], kept: CapabilitySet) -> anyhow::Result<()> {
-    // Without this flag, changing the user would clear all capabilities.
-    set_keep_capabilities(true)?;
-    set_thread_groups(groups)?;
-    set_thread_res_gid(Some(gid), Some(gid), Some(gid))?;
-    set_thread_res_uid(Some(uid), Some(uid), Some(uid))?;
-    let held = capabilities(None)?;
-    set_capabilities(
-        None,
-        CapabilitySets {
-            effective: held.permitted & kept,
-            permitted: held.permitted & kept,
-            inheritable: CapabilitySet::empty(),
-        },
-    )?;
-    set_keep_capabilities(false)?;
-    Ok(set_no_new_privs(true)?)
 }
 
 /// Creates the data directory for `user` while the process is still root, because the user may not be allowed to create it.
