@@ -19,7 +19,6 @@ use connection::{listener::table::ListenerTable, tls::TicketSecrets};
 use directory::authenticator::VerifiedPasswords;
 use listenfd::ListenFd;
 use runtime::clock::Clock;
-use rustix::fs::{MemfdFlags, memfd_create};
 
 use crate::systemd;
 
@@ -154,7 +153,15 @@ pub(crate) fn pass_on(ports: &ListenerTable, passwords: SavedPasswords) -> anyho
         octets.len() as u64 <= MAX_STATE_OCTETS,
         "there are too many passwords"
     );
-    let mut file = File::from(memfd_create(STATE, MemfdFlags::CLOEXEC)?);
+    let mut file = file_in_memory()?;
     file.write_all(&octets)?;
     Ok(systemd::store_descriptors(STATE, &[file])?)
+}
+
+/// A file that is never written to a disk.
+fn file_in_memory() -> std::io::Result<File> {
+    cfg_select! {
+        target_os = "linux" => Ok(rustix::fs::memfd_create(STATE, rustix::fs::MemfdFlags::CLOEXEC)?.into()),
+        _ => Err(std::io::ErrorKind::Unsupported.into()),
+    }
 }

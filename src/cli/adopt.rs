@@ -131,6 +131,11 @@ fn replacement(text: &str) -> Result<(String, String), &'static str> {
 
 impl Adopt {
     pub(super) fn run(self) -> anyhow::Result<ExitCode> {
+        ensure!(
+            cfg!(target_os = "linux"),
+            "adopt works only on Linux; copy the mail with angarium import"
+        );
+
         self.run_and_print().map_err(|error| {
             let text = format!("{error:#}");
             let harmless = printable(&text);

@@ -87,7 +87,12 @@ impl Shell {
 
     /// Runs a line in a new process of this program.
     fn spawn(&self, line: &str) -> io::Result<Exit> {
-        let mut command = Command::new("/proc/self/exe");
+        // The link in /proc also works after an upgrade has replaced the program's file.
+        let mut command = if cfg!(target_os = "linux") {
+            Command::new("/proc/self/exe")
+        } else {
+            Command::new(std::env::current_exe()?)
+        };
         command.args(["shell", "--command", line]);
         let Overrides { config, data, set } = &self.overrides;
         for (option, value) in [("--config", config), ("--data", data)] {

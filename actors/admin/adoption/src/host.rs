@@ -9,7 +9,7 @@ use std::{
     fs::{self, File},
     io::{self, BufRead as _, BufReader, Read as _, Write as _},
     net::{IpAddr, ToSocketAddrs as _},
-    os::fd::AsRawFd as _,
+    os::fd::{AsRawFd as _, OwnedFd},
     path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::Arc,
@@ -18,7 +18,7 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use rustix::{
-    fs::{Mode, OFlags, ResolveFlags, open, openat2},
+    fs::{Mode, OFlags, open},
     io::Errno,
 };
 use tempfile::TempDir;
@@ -27,6 +27,12 @@ use crate::{processes::Process, program};
 
 /// The largest file of settings or users that is read.
 const MAX_FILE_BYTES: u64 = 256 << 20;
+
+/// The flags that open a file only for its metadata, and do not wait if it is a FIFO.
+const WITHOUT_READING: OFlags = cfg_select! {
+    target_os = "linux" => OFlags::PATH,
+    _ => OFlags::NONBLOCK,
+};
 
 /// The machine or container in which a program of the old site runs. The default is this machine.
 #[derive(Clone, Default)]
@@ -147,20 +153,14 @@ impl Host {
             Mode::empty()
         };
         let opened = match &self.0 {
-            Some(container) => openat2(
-                &container.root,
-                path.as_ref(),
-                flags,
-                mode,
-                ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS,
-            ),
+            Some(container) => open_in_root(&container.root, path.as_ref(), flags, mode),
             None => open(path.as_ref(), flags, mode),
         };
         opened.map(File::from)
     }
 
     pub(crate) fn metadata(&self, path: impl AsRef<Path>) -> io::Result<fs::Metadata> {
-        self.open(path, OFlags::PATH)?.metadata()
+        self.open(path, WITHOUT_READING)?.metadata()
     }
 
     pub(crate) fn exists(&self, path: impl AsRef<Path>) -> bool {
@@ -267,6 +267,25 @@ impl Scratch<'_> {
         file.set_modified(SystemTime::UNIX_EPOCH)?;
         Ok(path.display().to_string())
     }
+}
+
+/// Opens a path as a process with this root directory would: no symbolic link leads out of `root`.
+#[cfg(target_os = "linux")]
+fn open_in_root(root: &File, path: &Path, flags: OFlags, mode: Mode) -> Result<OwnedFd, Errno> {
+    use rustix::fs::{ResolveFlags, openat2};
+
+    openat2(
+        root,
+        path,
+        flags,
+        mode,
+        ResolveFlags::IN_ROOT | ResolveFlags::NO_MAGICLINKS,
+    )
+}
+
+#[cfg(not(target_os = "linux"))]
+fn open_in_root(_root: &File, _path: &Path, _flags: OFlags, _mode: Mode) -> Result<OwnedFd, Errno> {
+    Err(Errno::NOSYS)
 }
 
 /// A path that leads to an open file or directory, also after its container has stopped.

@@ -8,15 +8,10 @@ use std::{
 };
 
 use anyhow::ensure;
-use rustix::{
-    net::{RecvFlags, recv},
-    process::{Pid, PidfdFlags, PidfdGetfdFlags, Signal, kill_process, pidfd_getfd, pidfd_open},
-};
+use rustix::process::{Pid, Signal, kill_process};
 
 /// The pause between two checks while waiting for a process.
 const POLL: Duration = Duration::from_millis(20);
-
-const PEEKED_BYTES: usize = 256;
 
 #[derive(Clone, Copy)]
 pub(crate) struct Process(Pid);
@@ -118,7 +113,14 @@ impl Process {
     }
 
     /// The beginning of what waits on each of the process's sockets. It stays there for the process to read.
+    #[cfg(target_os = "linux")]
     pub(crate) fn unread_input(self) -> std::io::Result<Vec<Vec<u8>>> {
+        use rustix::{
+            net::{RecvFlags, recv},
+            process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open},
+        };
+        const PEEKED_BYTES: usize = 256;
+
         let process = pidfd_open(self.0, PidfdFlags::empty())?;
         let descriptors = fs::read_dir(format!("/proc/{}/fd", self.0.as_raw_nonzero()))?;
         let numbers = descriptors
@@ -137,6 +139,11 @@ impl Process {
             }
         }
         Ok(unread)
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    pub(crate) fn unread_input(self) -> std::io::Result<Vec<Vec<u8>>> {
+        Err(std::io::ErrorKind::Unsupported.into())
     }
 
     /// Sends a signal. An error is ignored, because a process that has ended meanwhile needs no signal.

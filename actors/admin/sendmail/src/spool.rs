@@ -189,7 +189,11 @@ impl Spool {
         // Users cannot open the directory to sync it.
         match File::open(&self.path) {
             Ok(directory) => directory.sync_all(),
+            #[cfg(target_os = "linux")]
             Err(_) => Ok(rustix::fs::syncfs(&file)?),
+            // Other systems have no call that waits for a whole file system, so the message is refused.
+            #[cfg(not(target_os = "linux"))]
+            Err(error) => Err(error),
         }
     }
 

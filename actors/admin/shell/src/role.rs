@@ -3,7 +3,7 @@
 use std::{io, time::Duration};
 
 use config::ShellConfig;
-use nix::unistd::{Gid, Group, Uid, User, getgrouplist};
+use nix::unistd::{Gid, Group, Uid, User};
 use operation_schema::Role;
 use runtime::admin::Caller;
 use rustix::process::geteuid;
@@ -86,14 +86,22 @@ fn is_member(user: Option<&User>, gid: u32, settings: &ShellConfig) -> bool {
     let Ok(Some(readers)) = readers(settings) else {
         return false;
     };
-    if readers == gid {
-        return true;
-    }
-    let groups = user.and_then(|user| {
-        let name = std::ffi::CString::new(user.name.as_str()).ok()?;
-        getgrouplist(&name, user.gid).ok()
-    });
-    groups.is_some_and(|groups| groups.contains(&Gid::from_raw(readers)))
+    readers == gid || user.is_some_and(|user| is_in_group(user, Gid::from_raw(readers)))
+}
+
+#[cfg(not(target_vendor = "apple"))]
+fn is_in_group(user: &User, group: Gid) -> bool {
+    let Ok(name) = std::ffi::CString::new(user.name.as_str()) else {
+        return false;
+    };
+    nix::unistd::getgrouplist(&name, user.gid).is_ok_and(|groups| groups.contains(&group))
+}
+
+/// The crate `nix` has no `getgrouplist` for macOS, so the members of nested groups are not found.
+#[cfg(target_vendor = "apple")]
+fn is_in_group(user: &User, group: Gid) -> bool {
+    let members = Group::from_gid(group).ok().flatten().map(|group| group.mem);
+    user.gid == group || members.is_some_and(|members| members.contains(&user.name))
 }
 
 /// Looks up the ID of the Unix group that `shell.readers` names, or returns `None` if the setting is empty. Blocks the thread.

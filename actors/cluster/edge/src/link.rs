@@ -19,7 +19,6 @@ use std::{
     time::Duration,
 };
 
-use socket2::SockRef;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream, duplex, split},
     net::TcpStream,
@@ -93,7 +92,9 @@ pub(crate) struct Link {
 pub(crate) fn prepare(socket: &TcpStream) -> io::Result<()> {
     socket.set_nodelay(true)?;
     // Limit unsent data in the kernel. Otherwise megabytes of a download queue up there, and no other stream can overtake them.
-    SockRef::from(socket).set_tcp_notsent_lowat(BUFFER_BYTES as u32)
+    #[cfg(target_os = "linux")]
+    socket2::SockRef::from(socket).set_tcp_notsent_lowat(BUFFER_BYTES as u32)?;
+    Ok(())
 }
 
 impl Link {

@@ -30,6 +30,10 @@ pub(crate) struct DatabaseUrl {
     /// The limit for the whole handshake with one address.
     pub(crate) connect_timeout: Duration,
     pub(crate) keepalive: Option<TcpKeepalive>,
+    #[cfg_attr(
+        not(target_os = "linux"),
+        expect(dead_code, reason = "only Linux has this option of sockets")
+    )]
     pub(crate) tcp_user_timeout: Option<Duration>,
     login: Config,
     password_file: Option<PathBuf>,

@@ -10,10 +10,6 @@ use std::{
     thread,
 };
 
-use thread_priority::{
-    NormalThreadSchedulePolicy, ThreadPriority, ThreadSchedulePolicy, set_thread_priority_and_policy,
-    thread_native_id,
-};
 use tokio::runtime::Handle;
 
 type Work = Box<dyn FnOnce() + Send>;
@@ -59,10 +55,7 @@ fn start_helper() -> io::Result<mpsc::Sender<Work>> {
     let serve = move || {
         IS_HELPER.set(true);
 
-        // Use the idle scheduling policy. With only the highest nice value, a waking thread would still wait for the end of this
-        // thread's time slice.
-        let idle = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Idle);
-        if let Err(why) = set_thread_priority_and_policy(thread_native_id(), ThreadPriority::Min, idle) {
+        if let Err(why) = take_lowest_priority() {
             warn_once(&why);
         }
 
@@ -78,6 +71,24 @@ fn start_helper() -> io::Result<mpsc::Sender<Work>> {
         .name("busy-tenant".to_owned())
         .spawn(serve)?;
     Ok(helper)
+}
+
+/// Gives this thread the idle scheduling policy. With only the highest nice value, a waking thread would still wait for the end of this
+/// thread's time slice.
+#[cfg(target_os = "linux")]
+fn take_lowest_priority() -> Result<(), thread_priority::Error> {
+    use thread_priority::{
+        NormalThreadSchedulePolicy, ThreadPriority, ThreadSchedulePolicy, set_thread_priority_and_policy,
+        thread_native_id,
+    };
+
+    let idle = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Idle);
+    set_thread_priority_and_policy(thread_native_id(), ThreadPriority::Min, idle)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn take_lowest_priority() -> Result<(), thread_priority::Error> {
+    thread_priority::set_current_thread_priority(thread_priority::ThreadPriority::Min)
 }
 
 fn warn_once(why: &dyn std::error::Error) {
