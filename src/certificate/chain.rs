@@ -36,10 +36,10 @@ pub(super) fn describe_worse_chain(
             "the certificate is not for servers: its extended key usage lacks serverAuth".to_owned(),
         );
     }
-    if is_self_signed(old_leaf) {
+    if old.is_self_signed() {
         return None;
     }
-    if is_self_signed(new_leaf) {
+    if new.is_self_signed() {
         return Some("the certificate is self-signed, unlike the one in use".to_owned());
     }
     if is_trusted(new, roots, now) {
@@ -117,10 +117,6 @@ fn issuer_key_id<'c>(certificate: &'c X509Certificate<'_>) -> Option<&'c [u8]> {
         ParsedExtension::AuthorityKeyIdentifier(authority) => Some(authority.key_identifier.as_ref()?.0),
         _ => None,
     })
-}
-
-fn is_self_signed(certificate: &X509Certificate<'_>) -> bool {
-    certificate.subject() == certificate.issuer()
 }
 
 fn is_valid_at(certificate: &X509Certificate<'_>, now: Timestamp) -> bool {
