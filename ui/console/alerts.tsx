@@ -160,10 +160,17 @@ export default function Alerts() {
   // During an upgrade, the answer can come from a leader of version 1.1, which lacks this field.
   const gaps = overview.data?.not_checked ?? [];
 
+  const mayBeOpen = open === 0 && gaps.length > 0;
+  const summary = mayBeOpen
+    ? t('No open alert is known, but not all nodes have answered.')
+    : t('{open, plural, =0 {No alert is open.} one {# alert is open.} other {# alerts are open.}}', { open });
+
   const show = ({ alerts, silences, receivers }: Overview) => (
     <div class="columns">
       <div>
-        <Section title={t('Open alerts')}>{items({ data: alerts }, t('There are none.'), alertItem)}</Section>
+        {!mayBeOpen && (
+          <Section title={t('Open alerts')}>{items({ data: alerts }, t('There are none.'), alertItem)}</Section>
+        )}
         {gaps.length > 0 && <NotChecked gaps={gaps} />}
         <Section title={t('Silences')}>{items({ data: silences }, t('There are none.'), silenceItem)}</Section>
         <Section title={t('Receivers')}>
@@ -181,14 +188,7 @@ export default function Alerts() {
     </div>
   );
   return (
-    <Page
-      title={t('Alerts')}
-      summary={
-        overview.data &&
-        t('{open, plural, =0 {No alert is open.} one {# alert is open.} other {# alerts are open.}}', { open })
-      }
-      line="alert list"
-    >
+    <Page title={t('Alerts')} summary={overview.data && summary} line="alert list">
       <div class="content">{loaded(overview, show)}</div>
     </Page>
   );

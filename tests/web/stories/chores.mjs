@@ -323,12 +323,13 @@ async function withOtherMachines(admin, server) {
 
   await admin.standIn('/alerts', {
     alerts: [],
-    not_checked: [],
+    not_checked: [{ what: 'Alerts of another node', how: 'The node two has not answered.' }],
     silences: [],
     receivers: [{ name: 'chat', kind: 'slack' }],
   });
   await admin.standIn('/alerts/receivers/chat/test', done('alert_test', { receiver: 'chat' }));
   await admin.open('/alerts');
+  await admin.tab.page.getByText('No open alert is known, but not all nodes have answered.').waitFor();
   await admin.use('Send a test');
 
   await admin.standIn('/today', { ...(await server.get('/today')), checks: [{ name: 'Cluster', result: '3 nodes' }] });
