@@ -102,6 +102,7 @@ packages         release  -        the packages in a booted Debian and in Podman
 release-files    release  -        the command that makes a release; the first steps with its programs, and the static one as a service
 arm64-build      release  -        cargo build --release for arm64
 arm64            release  -        its package and image; under emulation the first steps, TLS, kills and the stored data of all releases
+other-systems    release  -        cargo check for macOS and FreeBSD
 cargo-install    release  -        cargo install of the last commit, and the first steps with that program
 '
 
@@ -890,6 +891,18 @@ step_arm64() {
     # Compressing this program takes minutes.
     DPKG_DEB_COMPRESSOR_TYPE=none packaging/release.py "$RUN/arm64" --program "$ARM64_PROGRAM"
     WEED=$(command -v weed) tests/interop/deployment/arm64.py "$ANGARIUM" "$RUN/arm64"
+}
+
+step_other_systems() {
+    need_rust_target aarch64-apple-darwin
+    # rustup may have no standard library for FreeBSD, so that is compiled here.
+    [ -d "$(rustc --print sysroot)/lib/rustlib/src" ] || rustup component add rust-src
+
+    export TARGET_{CC,CXX,AR}="$PWD/.ci/no-compiler" ANGARIUM_PAGES=none RUSTC_BOOTSTRAP=1
+    local check=(check --locked --keep-going --bin angarium --target-dir "$CACHE/other-systems")
+    check+=(--config 'profile.dev.package."*".opt-level=0')
+    without_warnings cargo "${check[@]}" --target aarch64-apple-darwin
+    without_warnings cargo "${check[@]}" --target x86_64-unknown-freebsd -Zbuild-std
 }
 
 step_workflow() {
