@@ -131,7 +131,7 @@ spec:
         sysctls: [{ name: net.ipv4.ip_unprivileged_port_start, value: "0" }]
       containers:
         - name: angarium
-          image: registry.example.org/angarium:1.1.0
+          image: registry.example.org/angarium:1.2.0
           env: []
           resources: {"requests":{"cpu":"100m","memory":"256Mi"}}
           securityContext:

@@ -1,5 +1,5 @@
 # Required: the path of the .deb on the control node, the mail domain, and the name and password of the first account.
-# angarium_package: angarium_1.1.0_amd64.deb
+# angarium_package: angarium_1.2.0_amd64.deb
 # angarium_domain: example.org
 # angarium_account: alice
 # angarium_password: "{{ vault_angarium_password }}"
