@@ -3,6 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use config::OnScanFailure;
+use connection::listener::table::ListenerTable;
 use membership::{member::ClusterNode, operations::concerns};
 use object_storage::BucketReport;
 use operation_schema::{
@@ -324,14 +325,36 @@ async fn add_certificates(report: &mut DailyReport, context: &AdminContext) -> R
         .iter()
         .filter(|row| matches!(row.state, "valid" | "expiring") && !is_self_signed(row))
         .count();
+    let config = context.config();
+    let hostname = config.server.hostname.as_str();
     let result = match valid {
         0 if rows.is_empty() => "there are none".to_owned(),
         0 if rows.iter().all(is_self_signed) => "only self-signed, so mail programs warn".to_owned(),
         0 => "none is valid".to_owned(),
+        _ if !has_issued_certificate(context, &rows, hostname)? => {
+            format!("none from an authority is for {hostname}, so mail programs warn")
+        }
         _ => counted(valid, "is valid", "are valid"),
     };
     report.check("Certificates", result, Some(now), &[AttentionKind::Certificate]);
     Ok(())
+}
+
+/// Whether a name has a certificate that is not self-signed, from ACME or from a file.
+fn has_issued_certificate(
+    context: &AdminContext,
+    rows: &[acme::CertificateRow],
+    name: &str,
+) -> Result<bool, Problem> {
+    let is_ordered =
+        |row: &acme::CertificateRow| row.source == "acme" && row.name == name && row.expires.is_some();
+    if rows.iter().any(is_ordered) {
+        return Ok(true);
+    }
+
+    let certificates = context.service::<ListenerTable>()?.certificates();
+    let mut files = certificates.iter().flat_map(|it| it.all());
+    Ok(files.any(|file| file.covers(name) && !file.is_self_signed()))
 }
 
 fn add_secrets(report: &mut DailyReport, context: &AdminContext) {
