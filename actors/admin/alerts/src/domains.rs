@@ -1,5 +1,7 @@
 //! What `today` says about a domain: the result of `domain check`, and what other servers report.
 
+use std::collections::BTreeSet;
+
 use message::{DomainName, TenantId, Timestamp};
 use operation_schema::Problem;
 use queue::reports::received_tls::TlsOverview;
@@ -100,8 +102,10 @@ fn dns_problem(domain: &DomainName, rows: &[CheckedRecord]) -> Option<Box<Attent
         first.record.name,
         first.reason.trim_end_matches('.')
     );
+    let checks = BTreeSet::from_iter(failed.iter().map(|row| row.check));
+    let cause = Vec::from_iter(checks).join(", ");
     Some(Box::new(
-        attention(domain, what, &why, first.check).error_if(critical.is_some()),
+        attention(domain, what, &why, &cause).error_if(critical.is_some()),
     ))
 }
 

@@ -393,8 +393,11 @@ impl OpenAlert {
     /// Makes the alert due again if two rounds in a row have found another cause than the one that the receivers know. Causes that take
     /// turns are sent at most once in each period of `alerts.resolve_after`.
     fn follow_cause(&mut self, found: &Symptom, config: &Config, now: Timestamp) {
-        // There is nothing to correct if no receiver has the alert yet, or if an earlier version has saved it without a cause.
-        if self.sent.is_empty() || self.told_cause.is_none() {
+        // There is nothing to correct if each receiver is about to get the alert anyway, for the first time or as an error. An earlier
+        // version may have saved the alert without a cause.
+        let mut levels = self.sent.values();
+        let is_sent_anyway = levels.all(|confirmed| confirmed.is_none_or(|level| found.level < level));
+        if is_sent_anyway || self.told_cause.is_none() {
             self.told_cause.clone_from(&found.cause);
             return;
         }
@@ -501,6 +504,8 @@ mod tests {
              " w   "),
             ("eeccee", 0..0,
              " e we "),
+            ("cceeee", 0..0,
+             " we   "),
             ("wwCCCc", 0..0,
              " w   w"),
             ("wwcccc", 3..5,
