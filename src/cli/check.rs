@@ -4,7 +4,9 @@ mod bucket;
 mod data_directory;
 
 use std::{
+    fs::File,
     io::{self, Write as _},
+    path::Path,
     process::ExitCode,
 };
 
@@ -64,6 +66,7 @@ impl Check {
         let (sourced, warnings) = sources.read_with_warnings()?;
         let Some(format) = check.explain else {
             print_warnings(&warnings)?;
+            check_owner_reads_file(&sourced.config, &sourced.values)?;
             return check_config(&sourced.config);
         };
         let mut out = io::stdout().lock();
@@ -83,6 +86,7 @@ fn check_upgrade(sources: &Sources) -> anyhow::Result<ExitCode> {
     print_warnings(&warnings)?;
 
     let config = sourced.config;
+    check_owner_reads_file(&config, &sourced.values)?;
     check_files(&config)?;
     let checked = print_valid(&config, &[])?;
     if config.store.postgres.is_some() {
@@ -127,6 +131,31 @@ pub(super) fn check_config(config: &Config) -> anyhow::Result<ExitCode> {
         }
     }
     print_valid(config, &unchecked)
+}
+
+/// Warns root if the owner of the data directory cannot read the configuration file. `serve` reads the file before it changes to that
+/// user, so the server would start, but fail at a reload and end at a restart.
+fn check_owner_reads_file(config: &Config, values: &[Explained]) -> anyhow::Result<()> {
+    let data = &config.server.data;
+    let file = values.iter().find_map(|setting| match &setting.origin {
+        SettingOrigin::File(name, _) => Some(Path::new(&**name)),
+        _ => None,
+    });
+    // A pipe cannot be opened again.
+    let (Some(file), Some(owner)) = (
+        file.filter(|file| file.is_file()),
+        privileges::other_owner_name(data),
+    ) else {
+        return Ok(());
+    };
+
+    if let Err(error) = privileges::as_owner(data, || Ok(File::open(file)))? {
+        let file = file.display();
+        print_warnings(&[format!(
+            "cannot read {file} as the user {owner}, so the server cannot reload or restart: {error}"
+        )])?;
+    }
+    Ok(())
 }
 
 /// Checks the certificates, keys and secrets. If root runs the check, warns of those that the owner of the data directory cannot read,

@@ -258,12 +258,16 @@ async fn check_config_reads_secrets_and_keys_as_the_user_of_the_server() -> Resu
         &format!("tls.key={}", pem.display()),
     ]);
 
+    program.home.write_config("smtp.max_errors = 5")?;
+
+    let files = ["heartbeat", "tls.pem", "angarium.toml"];
     for (mode, is_refused) in [(0o600, true), (0o644, false)] {
-        fs::set_permissions(&secret, fs::Permissions::from_mode(mode))?;
-        fs::set_permissions(&pem, fs::Permissions::from_mode(mode))?;
+        for file in files {
+            fs::set_permissions(here.join(file), fs::Permissions::from_mode(mode))?;
+        }
         let said = program.run("check config").await?;
 
-        for file in ["heartbeat", "tls.pem"] {
+        for file in files {
             let is_warning = |line: &str| line.contains(file) && line.contains("as the user nobody");
             assert_eq!(said.lines().any(is_warning), is_refused, "{file}: {said}");
         }
