@@ -158,7 +158,7 @@ pub(crate) fn pass_on(ports: &ListenerTable, passwords: SavedPasswords) -> anyho
     Ok(systemd::store_descriptors(STATE, &[file])?)
 }
 
-/// A file that is never written to a disk.
+/// Creates the memfd for the saved state. Fails on systems other than Linux.
 fn file_in_memory() -> std::io::Result<File> {
     cfg_select! {
         target_os = "linux" => Ok(rustix::fs::memfd_create(STATE, rustix::fs::MemfdFlags::CLOEXEC)?.into()),

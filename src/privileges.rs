@@ -25,9 +25,9 @@ use system::{can_become_root, change, groups_of};
 /// The rights of root that a thread keeps when it changes its user.
 #[derive(Clone, Copy)]
 enum Kept {
-    /// Binding ports below 1024.
+    /// The capability to bind ports below 1024.
     LowPorts,
-    /// That, and reading every file.
+    /// The capabilities to bind ports below 1024, and to read every file.
     LowPortsAndReading,
 }
 

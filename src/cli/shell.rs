@@ -87,7 +87,7 @@ impl Shell {
 
     /// Runs a line in a new process of this program.
     fn spawn(&self, line: &str) -> io::Result<Exit> {
-        // The link in /proc also works after an upgrade has replaced the program's file.
+        // /proc/self/exe names the running program even after an upgrade has replaced its file. Only Linux has that link.
         let mut command = if cfg!(target_os = "linux") {
             Command::new("/proc/self/exe")
         } else {

@@ -22,7 +22,7 @@ pub(super) fn can_become_root() -> bool {
     setuid(nix::unistd::ROOT).is_ok()
 }
 
-/// There is no capability to keep.
+/// Does nothing, because only Linux has capabilities that must survive execve(2).
 pub(crate) fn keep_over_exec() -> rustix::io::Result<()> {
     Ok(())
 }

@@ -51,7 +51,7 @@ pub(super) fn change(uid: Uid, gid: Gid, groups: &[Gid], kept: Kept) -> anyhow::
         Kept::LowPortsAndReading => LOW_PORTS | CapabilitySet::DAC_READ_SEARCH,
     };
 
-    // Without this flag, changing the user would clear all capabilities.
+    // Without PR_SET_KEEPCAPS, changing the user would clear all capabilities.
     set_keep_capabilities(true)?;
     set_thread_groups(groups)?;
     set_thread_res_gid(Some(gid), Some(gid), Some(gid))?;

@@ -1,5 +1,5 @@
-//! Requests about files that only Linux understands. The store is correct without them: on other systems it cannot set disk space
-//! aside, and its syncs may take longer.
+//! Preallocation and early writeback of files, with the system calls of Linux. On other systems these functions do nothing: the store
+//! stays correct, but reserves no disk space, and its syncs may take longer.
 
 pub(crate) use implementation::{preallocate, preallocate_behind_end, start_writeback};
 

@@ -191,7 +191,7 @@ impl Spool {
             Ok(directory) => directory.sync_all(),
             #[cfg(target_os = "linux")]
             Err(_) => Ok(rustix::fs::syncfs(&file)?),
-            // Other systems have no call that waits for a whole file system, so the message is refused.
+            // Only Linux has syncfs(2). Without it the directory entry cannot be made durable, so the message is refused.
             #[cfg(not(target_os = "linux"))]
             Err(error) => Err(error),
         }

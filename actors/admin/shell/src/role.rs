@@ -97,7 +97,7 @@ fn is_in_group(user: &User, group: Gid) -> bool {
     nix::unistd::getgrouplist(&name, user.gid).is_ok_and(|groups| groups.contains(&group))
 }
 
-/// The crate `nix` has no `getgrouplist` for macOS, so the members of nested groups are not found.
+/// Whether the user is a direct member of the group. Nested groups are not searched, because `nix` has no `getgrouplist` for macOS.
 #[cfg(target_vendor = "apple")]
 fn is_in_group(user: &User, group: Gid) -> bool {
     let members = Group::from_gid(group).ok().flatten().map(|group| group.mem);

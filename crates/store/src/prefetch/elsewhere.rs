@@ -1,4 +1,4 @@
-//! Systems other than Linux do not prefetch.
+//! The prefetch functions for systems other than Linux. They read nothing ahead.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! The system calls with which Linux prefetches.
+//! Reads stored values into the page cache ahead of their use, with the system calls of Linux.
 
 use std::{
     fs::File,

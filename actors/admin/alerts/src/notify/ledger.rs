@@ -393,8 +393,8 @@ impl OpenAlert {
     /// Makes the alert due again if two rounds in a row have found another cause than the one that the receivers know. Causes that take
     /// turns are sent at most once in each period of `alerts.resolve_after`.
     fn follow_cause(&mut self, found: &Symptom, config: &Config, now: Timestamp) {
-        // There is nothing to correct if each receiver is about to get the alert anyway, for the first time or as an error. An earlier
-        // version may have saved the alert without a cause.
+        // A changed cause needs no notification of its own if one is already due for each receiver: the first one, or one for a warning
+        // that has become an error. An alert that an earlier version has saved has no cause to compare with.
         let mut levels = self.sent.values();
         let is_sent_anyway = levels.all(|confirmed| confirmed.is_none_or(|level| found.level < level));
         if is_sent_anyway || self.told_cause.is_none() {
