@@ -131,9 +131,9 @@ pub(super) struct OpenAlert {
     server: String,
     /// The receivers that may have got the alert, with the level that they have confirmed.
     pub(super) sent: BTreeMap<String, Option<Severity>>,
-    /// The cause that the receivers know, or are being told.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    told_cause: Option<String>,
+    /// The cause that each receiver has confirmed.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    told_causes: BTreeMap<String, String>,
     /// When the alert was last sent again because its cause had changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     retold_at: Option<Timestamp>,
@@ -221,7 +221,7 @@ impl AlertLedger {
                     phase: AlertPhase::Pending,
                     server: config.server.hostname.to_string(),
                     sent: BTreeMap::new(),
-                    told_cause: None,
+                    told_causes: BTreeMap::new(),
                     retold_at: None,
                 });
             }
@@ -247,6 +247,7 @@ impl AlertLedger {
         let has_only_postmaster = config.notify.values().all(is_postmaster);
         for alert in &mut self.alerts {
             alert.sent.retain(|name, _| config.notify.contains_key(name));
+            alert.told_causes.retain(|name, _| alert.sent.contains_key(name));
             if alert.phase == AlertPhase::Firing && !alert.symptom.is_silenced(silences) {
                 let (postmaster, configured): (Vec<_>, Vec<_>) = config
                     .notify
@@ -314,7 +315,7 @@ impl AlertLedger {
             match (result, alert) {
                 (Err(why), _) => failure = Some(why),
                 (Ok(()), Some(alert)) if sent.is_resolved => _ = alert.sent.remove(receiver),
-                (Ok(()), Some(alert)) => _ = alert.sent.insert(receiver.to_owned(), Some(sent.symptom.level)),
+                (Ok(()), Some(alert)) => alert.confirm(receiver, sent.symptom.level),
                 (Ok(()), None) => {}
             }
         }
@@ -336,6 +337,14 @@ impl AlertLedger {
 impl OpenAlert {
     const fn is_resolved(&self) -> bool {
         matches!(self.phase, AlertPhase::Resolved(_))
+    }
+
+    /// Records that a receiver has got the alert with this level, and with its present cause.
+    fn confirm(&mut self, receiver: &str, level: Severity) {
+        self.sent.insert(receiver.to_owned(), Some(level));
+        if let Some(cause) = &self.symptom.cause {
+            self.told_causes.insert(receiver.to_owned(), cause.clone());
+        }
     }
 
     /// Whether this alert reaches nobody because its receivers fail. False for a lost quorum, which cannot be mailed to the postmaster.
@@ -390,33 +399,27 @@ impl OpenAlert {
         true
     }
 
-    /// Makes the alert due again if two rounds in a row have found another cause than the one that the receivers know. Causes that take
-    /// turns are sent at most once in each period of `alerts.resolve_after`.
+    /// Makes the alert due again for each receiver that knows another cause than the one that two rounds in a row have found. Causes
+    /// that take turns are sent at most once in each period of `alerts.resolve_after`.
     fn follow_cause(&mut self, found: &Symptom, config: &Config, now: Timestamp) {
-        // A changed cause needs no notification of its own if one is already due for each receiver: the first one, or one for a warning
-        // that has become an error. An alert that an earlier version has saved has no cause to compare with.
-        let mut levels = self.sent.values();
-        let is_sent_anyway = levels.all(|confirmed| confirmed.is_none_or(|level| found.level < level));
-        if is_sent_anyway || self.told_cause.is_none() {
-            self.told_cause.clone_from(&found.cause);
-            return;
-        }
-
-        let is_new = found.cause.is_some() && found.cause != self.told_cause;
-        let is_confirmed = found.cause == self.symptom.cause;
+        let Some(cause) = &found.cause else { return };
         let pause = config.alerts.resolve_after;
         let has_paused = self.retold_at.is_none_or(|at| is_due(at + pause, pause, now));
-        if is_new && is_confirmed && has_paused {
-            self.told_cause.clone_from(&found.cause);
-            self.retold_at = Some(now);
-            for (name, confirmed) in &mut self.sent {
-                if config
-                    .notify
-                    .get(name)
-                    .is_some_and(|receiver| found.is_wanted_by(name, receiver))
-                {
-                    *confirmed = None;
-                }
+        let may_retell = found.cause == self.symptom.cause && has_paused;
+
+        for (name, confirmed) in self.sent.iter_mut().filter(|(_, level)| level.is_some()) {
+            // An alert that an earlier version has sent has no cause to compare with.
+            let told = self
+                .told_causes
+                .entry(name.clone())
+                .or_insert_with(|| cause.clone());
+            let is_wanted = config
+                .notify
+                .get(name)
+                .is_some_and(|it| found.is_wanted_by(name, it));
+            if may_retell && is_wanted && told != cause {
+                *confirmed = None;
+                self.retold_at = Some(now);
             }
         }
     }
@@ -432,10 +435,12 @@ mod tests {
     use super::*;
 
     /// Each letter is a round of one minute: a warning, an error, a warning with another cause (c), no problem (.), or no result (?).
-    /// Capitals are silenced; in the rounds of `down`, the receiver fails. Returns what it gets in each round.
+    /// Capitals are silenced; in the rounds of `down`, the receiver fails. Returns what it gets in each round. A second receiver wants
+    /// only errors.
     fn story(receiver: AlertReceiver, rounds: &str, down: std::ops::Range<usize>) -> String {
         let (mut config, mut ledger) = (Config::default(), AlertLedger::default());
         config.notify.insert("chat".to_owned(), receiver);
+        config.notify.insert("pager".to_owned(), receiver_of_errors());
         let round = |(minute, letter): (usize, char)| {
             let (now, mut observed) = (Timestamp::from_secs(60 * minute as u64), Observation::default());
             let symptom = |level, cause: &str| Symptom {
@@ -462,6 +467,13 @@ mod tests {
             let silences = Vec::from_iter(letter.is_uppercase().then(|| ("disk".to_owned(), silence)));
             ledger.update(&observed, &config, now);
             ledger.address(&config, &silences);
+            let of_pager = ledger.due("pager", &silences, now);
+            ledger.record(
+                "pager",
+                of_pager.into_iter().map(|it| (it, Ok(()))).collect(),
+                now,
+            );
+
             let due = ledger.due("chat", &silences, now);
             let got = match due.first() {
                 Some(_) if down.contains(&minute) => return ' ',
@@ -474,6 +486,13 @@ mod tests {
             got
         };
         rounds.chars().enumerate().map(round).collect()
+    }
+
+    fn receiver_of_errors() -> AlertReceiver {
+        AlertReceiver {
+            warnings: false,
+            ..AlertReceiver::default()
+        }
     }
 
     #[test]
@@ -502,8 +521,8 @@ mod tests {
              " w w    w "),
             ("wcccc", 0..0,
              " w   "),
-            ("eeccee", 0..0,
-             " e we "),
+            ("eecceeeeeeee", 0..0,
+             " e we       "),
             ("cceeee", 0..0,
              " we   "),
             ("wwCCCc", 0..0,
@@ -522,10 +541,6 @@ mod tests {
 
     #[test]
     fn a_receiver_of_errors_does_not_hear_of_a_cause_that_is_a_warning() {
-        let receiver = AlertReceiver {
-            warnings: false,
-            ..AlertReceiver::default()
-        };
-        assert_eq!(story(receiver, "eeccc", 0..0), " e   ");
+        assert_eq!(story(receiver_of_errors(), "eeccceeeeeee", 0..0), " e          ");
     }
 }
