@@ -68,7 +68,7 @@ impl SettingsInForce {
     /// The part of a backup's result that says what the backup has and lacks.
     pub(crate) fn describe(&self) -> String {
         if self.is_for_development {
-            return "without the configuration of an installed server (`--config` names one)".to_owned();
+            return "with the settings of the profile development, not those of an installed server (`--config` names one)".to_owned();
         }
         if self.left_out.is_empty() {
             return "with the configuration".to_owned();
