@@ -368,8 +368,11 @@ story('every chore of the manual has a form, which answers with a sentence', asy
 
   // A page may read its object once more while that is deleted or renamed.
   tab.expectFailed(/status of 404.*(bob|robert|acme)/);
-  await tab.logIn();
-  for (const part of [addresses, person, queue, rules, organisation, operation, clock, withOtherMachines, audit]) await part(admin, server);
+  for (const part of [addresses, person, queue, rules, organisation, operation, clock, withOtherMachines, audit]) {
+    // A login allows sensitive operations for ten minutes, and all parts together can take longer.
+    await tab.logIn();
+    await part(admin, server);
+  }
 
   const manual = commandsOfManual(routes);
   const reads = routes.filter(({ method }) => method === 'GET').map(({ command }) => command);
