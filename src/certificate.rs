@@ -3,7 +3,6 @@
 //! A certificate or key may be a reference to a secret. While the secret cannot be read, the certificate is left out, or replaced by a
 //! self-signed certificate.
 
-mod chain;
 mod renewed_files;
 #[cfg(test)]
 mod replacement_tests;
@@ -22,7 +21,10 @@ use anyhow::{Context as _, anyhow, bail};
 use config::{Config, Listener, Protocol, SecretReference, TlsMode};
 use connection::{
     listener::table::{ListenerTable, TlsFiles},
-    tls::{Certificate, Certificates, RootCertStore, TlsError, TlsSettings, Validity, roots},
+    tls::{
+        Certificate, Certificates, RootCertStore, TlsError, TlsSettings, Validity, describe_worse_chain,
+        roots,
+    },
 };
 use message::time::Timestamp;
 use runtime::{
@@ -35,7 +37,6 @@ use runtime::{
 use store::disk::write_file;
 use supervision::Address;
 
-use self::chain::describe_worse_chain;
 pub(crate) use self::renewed_files::FileFollower;
 
 /// ALPN protocol names (RFC 7301). SMTP has no registered name; these two are the names that Exim uses.

@@ -3,14 +3,14 @@
 use std::fs;
 
 use config::{Config, Profile};
-use connection::tls::{Certificate, Certificates, RootCertStore};
+use connection::tls::{Certificate, Certificates, RootCertStore, describe_worse_chain};
 use message::time::Timestamp;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
     date_time_ymd,
 };
 
-use super::{chain::describe_worse_chain, find_invalid_replacement};
+use super::find_invalid_replacement;
 
 const HOST: &str = "mail.example.org";
 

@@ -57,6 +57,7 @@ mod scripts;
 mod search;
 mod self_service_rules;
 mod sendmail;
+mod served_certificates;
 mod service;
 mod sessions;
 mod settings;

@@ -10,7 +10,7 @@ use std::{
 
 use angarium::client::Trust;
 use anyhow::Result;
-use rcgen::{CertificateParams, DnType, Issuer, KeyPair, SanType, date_time_ymd};
+use rcgen::{CertificateParams, KeyPair, SanType, date_time_ymd};
 use rustix::process::Signal;
 use rustls::{
     ClientConfig, RootCertStore, SupportedProtocolVersion,
@@ -358,36 +358,6 @@ async fn a_renewed_certificate_is_used_without_a_reload() -> Result<()> {
     })
     .await?;
     server.stop().await.map(drop)
-}
-
-#[tokio::test]
-async fn today_counts_certificates_as_valid_only_if_an_authority_has_issued_that_of_the_host() -> Result<()> {
-    let mut authority = CertificateParams::default();
-    authority.distinguished_name.push(DnType::CommonName, "Authority");
-    let (authority, key) = (Issuer::new(authority, KeyPair::generate()?), KeyPair::generate()?);
-    let issued = |name: &str| CertificateParams::new([name.to_owned()])?.signed_by(&key, &authority);
-
-    let mut expiring = CertificateParams::new([DOMAIN.to_owned()])?;
-    expiring.not_after = (SystemTime::now() + Duration::from_hours(24)).into();
-
-    for (certificate, expected) in [
-        (issued(DOMAIN)?, "1 is valid"),
-        (issued("other.example")?, "none from an authority"),
-        (expiring.self_signed(&key)?, "none from an authority"),
-    ] {
-        let program = crate::program(&[])?;
-        let file = program.home.path().join("tls.pem");
-        fs::write(&file, certificate.pem() + &key.serialize_pem())?;
-        program.home.set(&[
-            &format!("tls.certificate={}", file.display()),
-            &format!("tls.key={}", file.display()),
-        ]);
-
-        let server = program.serve().await?;
-        crate::has(program.run("today").await?, &[expected]);
-        server.stop().await?;
-    }
-    Ok(())
 }
 
 #[tokio::test]

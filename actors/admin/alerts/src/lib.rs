@@ -9,6 +9,7 @@ mod actor;
 mod adoption;
 mod authentication;
 mod blocked;
+mod certificates;
 mod clock;
 mod connected;
 mod domains;

@@ -1,15 +1,13 @@
-//! The part of `today` that only operators see: cluster, disk, backups, certificates, scanners and actors.
+//! The part of `today` that only operators see: cluster, disk, backups, scanners and actors.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use config::OnScanFailure;
-use connection::listener::table::ListenerTable;
 use membership::{member::ClusterNode, operations::concerns};
 use object_storage::BucketReport;
 use operation_schema::{
     Problem,
     text::{duration, size},
-    words::quoted,
 };
 use postgres_cluster::SharedNode;
 use runtime::{admin::AdminContext, memory::MemoryUse};
@@ -44,7 +42,7 @@ pub(crate) async fn add_to(report: &mut DailyReport, context: &AdminContext) -> 
     add_bucket(report, context).await?;
     add_encryption(report, context).await?;
     add_backup(report, context).await?;
-    add_certificates(report, context).await?;
+    crate::certificates::add_to(report, context).await?;
     add_secrets(report, context);
     crate::people::add_to(report, context)?;
     crate::connected::add_to(report, context).await?;
@@ -263,98 +261,6 @@ async fn add_backup(report: &mut DailyReport, context: &AdminContext) -> Result<
     };
     report.check("Backup", result.to_owned(), at, &[kind]);
     Ok(())
-}
-
-async fn add_certificates(report: &mut DailyReport, context: &AdminContext) -> Result<(), Problem> {
-    let (rows, now) = (acme::certificates(context).await?, report.at.0);
-    for row in &rows {
-        let state = match (row.state, row.expires) {
-            ("expiring", Some(expires)) => format!("expires in {}", duration(expires.0.since(now))),
-            ("expired", _) => "has expired".to_owned(),
-            ("not yet valid", _) => "is not valid yet".to_owned(),
-            ("failed", _) => "could not be ordered".to_owned(),
-            ("not in DNS", _) if row.error.is_some() => "cannot be ordered".to_owned(),
-            _ => continue,
-        };
-        let (why, command) = match row.source {
-            _ if row.state == "not yet valid" => (
-                "Either the clock of this machine is behind, or clients refuse the certificate.",
-                "certificate list".to_owned(),
-            ),
-            "acme" | "acme-rsa" => (
-                row.error
-                    .as_deref()
-                    .unwrap_or("The certificate has not been renewed yet."),
-                format!("certificate renew {}", quoted(&row.name)),
-            ),
-            _ => (
-                "Replace its file, and reload the configuration.",
-                "reload".to_owned(),
-            ),
-        };
-        let (what, object) = match row.source {
-            "acme-rsa" | "self-signed-rsa" => ("RSA certificate", format!("{} (RSA)", row.name)),
-            _ => ("certificate", row.name.clone()),
-        };
-        let problem =
-            AttentionKind::Certificate.problem(format!("The {what} of {} {state}", row.name), why, &command);
-        let problem = problem
-            .about(&object)
-            .caused_by(row.state)
-            .shown_by("certificate list");
-        report
-            .found
-            .add(problem.error_if(matches!(row.state, "expired" | "not yet valid")));
-    }
-
-    if let Some(reason) = context.service::<acme::Renewals>()?.file_refusal() {
-        let problem = AttentionKind::Certificate.problem(
-            "The changed certificate files are not in use".to_owned(),
-            &format!(
-                "Reason: {reason}. The old certificates stay in use, but after a restart only the changed files are available."
-            ),
-            "reload --plan",
-        );
-        report.found.add(problem.about("changed-files").shown_by("today"));
-    }
-
-    let is_self_signed = |row: &acme::CertificateRow| {
-        row.state == "self-signed" || matches!(row.source, "self-signed" | "self-signed-rsa")
-    };
-    let valid = rows
-        .iter()
-        .filter(|row| matches!(row.state, "valid" | "expiring") && !is_self_signed(row))
-        .count();
-    let config = context.config();
-    let hostname = config.server.hostname.as_str();
-    let result = match valid {
-        0 if rows.is_empty() => "there are none".to_owned(),
-        0 if rows.iter().all(is_self_signed) => "only self-signed, so mail programs warn".to_owned(),
-        0 => "none is valid".to_owned(),
-        _ if !has_issued_certificate(context, &rows, hostname)? => {
-            format!("none from an authority is for {hostname}, so mail programs warn")
-        }
-        _ => counted(valid, "is valid", "are valid"),
-    };
-    report.check("Certificates", result, Some(now), &[AttentionKind::Certificate]);
-    Ok(())
-}
-
-/// Whether a name has a certificate that is not self-signed, from ACME or from a file.
-fn has_issued_certificate(
-    context: &AdminContext,
-    rows: &[acme::CertificateRow],
-    name: &str,
-) -> Result<bool, Problem> {
-    let is_ordered =
-        |row: &acme::CertificateRow| row.source == "acme" && row.name == name && row.expires.is_some();
-    if rows.iter().any(is_ordered) {
-        return Ok(true);
-    }
-
-    let certificates = context.service::<ListenerTable>()?.certificates();
-    let mut files = certificates.iter().flat_map(|it| it.all());
-    Ok(files.any(|file| file.covers(name) && !file.is_self_signed()))
 }
 
 fn add_secrets(report: &mut DailyReport, context: &AdminContext) {

@@ -4,6 +4,7 @@
 //! All cryptography is that of aws-lc.
 
 mod certificate;
+mod chain;
 mod client;
 mod handshake;
 mod issued;
@@ -21,6 +22,8 @@ use rustls::{
     pki_types::{CertificateDer, pem::PemObject},
 };
 
+#[doc(hidden)]
+pub use self::chain::{ChainFault, describe_worse_chain, find_chain_fault};
 pub use self::{
     certificate::{Certificate, Validity},
     client::ClientIdentity,

@@ -6,7 +6,7 @@
 //! Start at `renewal`, which decides when to order. `inventory` knows the names and their records, `authority` makes an order, and
 //! [`challenge`] and `dns_challenge` prove control of a name. `presence` asks the name servers first, and `waiting` says when to ask
 //! again. `host_names` notes when a new host name has its address and its certificate. `rsa` says which names get a second
-//! certificate, and when.
+//! certificate, and when. `served` judges the certificates that clients get.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -22,6 +22,7 @@ mod operations;
 mod presence;
 mod renewal;
 mod rsa;
+mod served;
 mod waiting;
 
 use std::time::Duration;
@@ -29,6 +30,8 @@ use std::time::Duration;
 use runtime::admin::AdminContext;
 use supervision::{Actor, ActorError, Context, Settings, Tasks};
 
+#[doc(hidden)]
+pub use self::served::{ServedCertificate, ServedFault, faulty_served_certificates};
 pub use self::{
     caa::caa_record,
     identity::{account_url, caa_identities, ordered_names, served_keys},

@@ -51,7 +51,7 @@ use crate::{
 const HOUR: Duration = Duration::from_secs(60 * 60);
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// A certificate is expiring in the last fifth of its lifetime, when it should have been renewed, but at most this long before its end.
-const MAX_WARNING: Duration = Duration::from_secs(21 * 24 * 60 * 60);
+pub(crate) const MAX_WARNING: Duration = Duration::from_secs(21 * 24 * 60 * 60);
 /// The longest wait that an authority can ask for.
 const LONGEST_WAIT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// How soon a new domain is noticed.

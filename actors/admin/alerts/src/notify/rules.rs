@@ -63,7 +63,7 @@ rules! {
     Parked, "parked", ObjectOfNode, ServerRead, "crash list", "An actor has crashed too often, and is not restarted";
     Scanner, "scanner", ObjectOfNode, ServerRead, "actor /scanners/NAME", "A scanner has failed";
     Secret, "secret", ObjectOfNode, ServerRead, "secret list", "A secret cannot be read";
-    Certificate, "certificate", ObjectOfAnyNode, ServerRead, "certificate list", "A certificate expires soon, or cannot be ordered";
+    Certificate, "certificate", ObjectOfAnyNode, ServerRead, "certificate list", "A certificate expires soon, cannot be ordered, or is refused by clients";
     Held, "held", Tenant, QueueRead, "queue list --held", "Mail is on hold";
     Paused, "paused", Object, QueueRead, "queue domains --paused", "No server of a domain can be reached";
     Waiting, "waiting", Object, QueueRead, "queue why MESSAGE", "Mail has waited for more than an hour";

@@ -11,7 +11,7 @@ use rustls::{
     sign::CertifiedKey,
 };
 use x509_parser::{
-    certificate::X509Certificate, extensions::GeneralName, prelude::FromDer as _,
+    certificate::X509Certificate, error::X509Error, extensions::GeneralName, prelude::FromDer as _,
     signature_algorithm::RsaSsaPssParams, x509::AlgorithmIdentifier,
 };
 
@@ -84,7 +84,7 @@ impl Certificate {
             end_point: end_point(&first, &leaf.signature_algorithm),
             from: timestamp(validity.not_before.timestamp()),
             until: timestamp(validity.not_after.timestamp()),
-            is_self_signed: leaf.subject() == leaf.issuer(),
+            is_self_signed: is_self_signed(&leaf),
         })))
     }
 
@@ -144,7 +144,7 @@ impl Certificate {
         self.0.certified_key.key.algorithm() == SignatureAlgorithm::RSA
     }
 
-    /// Whether the certificate names itself as its issuer, so that clients trust it only if they were told to.
+    /// Whether the certificate is signed with its own key, so that clients trust it only if they were told to.
     #[doc(hidden)]
     #[must_use]
     pub fn is_self_signed(&self) -> bool {
@@ -164,6 +164,16 @@ impl Certificate {
 /// The wildcard name that is valid for a host name; it stands for exactly one label. RFC 9525 §6.3
 pub(super) fn wildcard_for(name: &str) -> Option<String> {
     name.split_once('.').map(|(_, rest)| format!("*.{rest}"))
+}
+
+/// A private authority may have the same subject as the certificates that it issues, so the signature decides. If its algorithm is
+/// unknown, equal names suffice.
+fn is_self_signed(leaf: &X509Certificate<'_>) -> bool {
+    leaf.subject() == leaf.issuer()
+        && !matches!(
+            leaf.verify_signature(None),
+            Err(X509Error::SignatureVerificationError)
+        )
 }
 
 /// The valid DNS names of a certificate.

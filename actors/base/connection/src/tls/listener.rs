@@ -92,6 +92,29 @@ impl Certificates {
         &self.all
     }
 
+    /// The certificate that a client gets if it asks for this host name, and supports every type of key. An empty name stands for a
+    /// client that asks for none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn served_for(&self, name: &str, issued: &IssuedCertificates) -> Option<Certificate> {
+        match self.issued_for(name, issued) {
+            Some((_, certificate)) => Some(certificate),
+            None => self.all.get(*self.for_name(name).first()?).cloned(),
+        }
+    }
+
+    /// The issued certificate for a host name, with the name under which it is kept. `None` if one of these certificates is used instead.
+    fn issued_for<'a>(&self, name: &'a str, issued: &IssuedCertificates) -> Option<(&'a str, Certificate)> {
+        if let Some(certificate) = issued.get(name) {
+            return Some((name, certificate));
+        }
+        if self.valid_for(name).is_some() {
+            return None;
+        }
+        let default = IssuedCertificates::DEFAULT;
+        Some((default, issued.get(default)?))
+    }
+
     /// The certificates for a host name, best first. An exact name is preferred to a wildcard. An unknown name is no
     /// reason to end the handshake: mail servers that do not verify certificates ask for any name (RFC 6066 §3, RFC
     /// 7672 §8.1).
@@ -242,7 +265,7 @@ impl ListenerTls {
     /// Chooses the certificate for a client by host name, then by the types of keys that it supports.
     pub fn choose(&self, hello: &ClientHello<'_>) -> Option<(Certificate, Arc<ServerConfig>)> {
         let name = hello.server_name().unwrap_or_default().to_ascii_lowercase();
-        if let Some((issued_name, certificate)) = self.issued_for(&name) {
+        if let Some((issued_name, certificate)) = self.certificates.issued_for(&name, &self.issued) {
             // The client's preferences are ignored: a client that can use the usual certificate always gets it, so the key that it
             // sees never changes.
             if !certificate.is_supported_by(hello)
@@ -261,18 +284,6 @@ impl ListenerTls {
         ))
     }
 
-    /// The issued certificate for a host name, with the name under which it is kept.
-    fn issued_for<'a>(&self, name: &'a str) -> Option<(&'a str, Certificate)> {
-        if let Some(certificate) = self.issued.get(name) {
-            return Some((name, certificate));
-        }
-        if self.certificates.valid_for(name).is_some() {
-            return None;
-        }
-        let default = IssuedCertificates::DEFAULT;
-        Some((default, self.issued.get(default)?))
-    }
-
     fn issued_rsa_for(&self, name: &str) -> Option<ConfiguredCertificate> {
         if self.serves_senders && !self.issued.rsa_passes_dane(name) {
             return None;
@@ -289,7 +300,7 @@ impl ListenerTls {
     /// Whether there is an RSA certificate for the client, which the client does not get because of DANE.
     fn withholds_rsa(&self, hello: &ClientHello<'_>) -> bool {
         let name = hello.server_name().unwrap_or_default().to_ascii_lowercase();
-        let issued = self.issued_for(&name);
+        let issued = self.certificates.issued_for(&name, &self.issued);
         self.serves_senders && issued.is_some_and(|(name, _)| self.issued.get_rsa(name).is_some())
     }
 

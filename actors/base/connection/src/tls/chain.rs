@@ -1,7 +1,7 @@
-//! Tells whether clients that accept the certificate in use would refuse the chain of its replacement.
+//! Tells why clients would refuse the chain of a certificate.
 //!
-//! The new chain is compared with the old chain, because this server cannot know which private certificate authorities its clients
-//! trust:
+//! This server cannot know which private certificate authorities its clients trust. So the chain of a replacement is compared with the
+//! chain in use:
 //!
 //! | in use | the replacement must |
 //! |---|---|
@@ -11,16 +11,64 @@
 
 use std::time::Duration;
 
-use connection::tls::{Certificate, RootCertStore};
 use message::time::Timestamp;
 use rustls::{
-    client::verify_server_cert_signed_by_trust_anchor, crypto::aws_lc_rs::default_provider,
+    RootCertStore, client::verify_server_cert_signed_by_trust_anchor, crypto::aws_lc_rs::default_provider,
     pki_types::UnixTime, server::ParsedCertificate,
 };
 use x509_parser::{certificate::X509Certificate, extensions::ParsedExtension, parse_x509_certificate};
 
+use super::Certificate;
+
+/// Why a client refuses a certificate, apart from the certificate's own names and dates.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ChainFault {
+    /// The certificate is self-signed.
+    SelfSigned,
+    /// The extended key usage of the certificate lacks serverAuth.
+    NotForServers,
+    /// The chain needs the certificate of this issuer, which has expired or is not valid yet.
+    OutdatedIssuer(String),
+    /// The chain ends at this issuer, which is not among the trusted authorities. Clients that know the issuer accept the chain.
+    UnknownIssuer(String),
+}
+
+/// Why a client that trusts the authorities in `roots` refuses the chain at the time `at`; `None` if the client accepts it.
+#[doc(hidden)]
+#[must_use]
+pub fn find_chain_fault(
+    certificate: &Certificate,
+    roots: &RootCertStore,
+    at: Timestamp,
+) -> Option<ChainFault> {
+    let file = parse_chain(certificate);
+    if certificate.is_self_signed() {
+        return Some(ChainFault::SelfSigned);
+    }
+    if !is_for_servers(file.first()?) {
+        return Some(ChainFault::NotForServers);
+    }
+
+    // Outside of the certificate's own period, no chain would be trusted.
+    let (from, until) = certificate.period();
+    let at = at.min(until).max(from);
+    if is_trusted(certificate, roots, at) {
+        return None;
+    }
+
+    let issuer = signed_path(&file, at).last()?.issuer();
+    let mut of_issuer = file.iter().filter(|link| link.subject() == issuer).peekable();
+    if of_issuer.peek().is_some() && of_issuer.all(|link| !is_valid_at(link, at)) {
+        return Some(ChainFault::OutdatedIssuer(issuer.to_string()));
+    }
+    Some(ChainFault::UnknownIssuer(issuer.to_string()))
+}
+
 /// Why the chain of `new` is worse than that of `old`; `None` if it is not. `roots` are the trusted authorities.
-pub(super) fn describe_worse_chain(
+#[doc(hidden)]
+#[must_use]
+pub fn describe_worse_chain(
     new: &Certificate,
     old: &Certificate,
     roots: &RootCertStore,
@@ -54,8 +102,10 @@ pub(super) fn describe_worse_chain(
     }
 
     let authority = new_path.last()?.issuer();
-    let is_outdated = |link: &X509Certificate<'_>| link.subject() == authority && !is_valid_at(link, now);
-    if new_file.iter().any(is_outdated) {
+    if matches!(
+        find_chain_fault(new, roots, now),
+        Some(ChainFault::OutdatedIssuer(_))
+    ) {
         return Some(format!(
             "the certificate of the issuer \"{authority}\" has expired or is not valid yet"
         ));
