@@ -112,37 +112,38 @@ pub fn tls_files(config: &Config) -> Result<TlsFiles, Vec<String>> {
 /// # Errors
 /// Fails with one line for each file that cannot be used.
 pub fn check(config: &Config) -> anyhow::Result<Vec<String>> {
-    check_authorities(config)?;
+    let of_authorities = check_authorities(config)?;
     if !is_needed(config) {
-        return Ok(Vec::new());
+        return Ok(of_authorities);
     }
     let (found, mut errors) = read_all(config, configured(config)?);
     let listeners = config.listeners.iter();
     errors.extend(listeners.filter_map(|(name, listener)| client_roots(name, listener).err()));
     if errors.is_empty() {
-        return Ok(warnings(config, &found));
+        return Ok([of_authorities, warnings(config, &found)].concat());
     }
     let lines: Vec<String> = errors.iter().map(|why| format!("{why:#}")).collect();
     Err(anyhow!(lines.join("\n")))
 }
 
-/// Checks the CA files of the configuration, which would otherwise be read only when a delivery or a login needs them.
-fn check_authorities(config: &Config) -> anyhow::Result<()> {
-    let mut files = vec![
-        ("outbound.ca_file".to_owned(), &config.outbound.ca_file),
-        ("oauth.ca_file".to_owned(), &config.oauth.ca_file),
-        ("web.smime_ca_file".to_owned(), &config.web.smime_ca_file),
-    ];
-    for (name, route) in &config.routes {
-        files.push((format!("routes.{:?}.ca_file", name.as_ref()), &route.ca_file));
-    }
+/// Checks the CA files of the configuration, which would otherwise be read only when they are needed. A fault in the files for outgoing
+/// mail, OAuth or S/MIME is an error. Faults in other files are returned as warnings, and do not prevent a reload.
+pub(crate) fn check_authorities(config: &Config) -> anyhow::Result<Vec<String>> {
+    let mut warnings = Vec::new();
+    for (setting, file) in config.needed_files() {
+        if !setting.ends_with("ca_file") && setting != "acme.ca" {
+            continue;
+        }
+        let Err(why) = net::TlsClient::trusting_only(&setting, &file) else {
+            continue;
+        };
 
-    for (setting, file) in files {
-        if let Some(file) = file {
-            net::TlsClient::trusting_only(&setting, file).map_err(anyhow::Error::msg)?;
+        match setting.split('.').next() {
+            Some("outbound" | "routes" | "oauth" | "web") => bail!(why),
+            _ => warnings.push(why),
         }
     }
-    Ok(())
+    Ok(warnings)
 }
 
 /// Hashes each certificate, key and client CA file, by the name of its setting. A changed hash shows that a certificate was renewed.

@@ -106,6 +106,12 @@ impl Sources {
         self
     }
 
+    /// The configuration file that an option or a variable names.
+    pub(crate) fn file(&self) -> Option<PathBuf> {
+        let of_variable = env::var_os(CONFIG_FILE).filter(|name| !name.is_empty());
+        self.overrides.config.clone().or(of_variable.map(PathBuf::from))
+    }
+
     /// Whether an option or a variable names a configuration file or a data directory.
     pub(crate) fn names_server(&self) -> bool {
         self.overrides.config.is_some()
@@ -184,11 +190,7 @@ impl Sources {
         let mut variables: Vec<(String, String)> = env::vars_os()
             .map(|(name, value)| (text(&name), text(&value)))
             .collect();
-        let named = variables
-            .iter()
-            .find(|(name, value)| name == CONFIG_FILE && !value.is_empty())
-            .map(|(_, value)| value.into());
-        let file = self.overrides.config.clone().or(named);
+        let file = self.file();
         let fallback = match file {
             Some(_) => Profile::Production,
             None => Profile::Development,

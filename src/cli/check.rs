@@ -4,9 +4,9 @@ mod bucket;
 mod data_directory;
 
 use std::{
+    collections::BTreeSet,
     fs::File,
     io::{self, Write as _},
-    path::Path,
     process::ExitCode,
 };
 
@@ -66,8 +66,7 @@ impl Check {
         let (sourced, warnings) = sources.read_with_warnings()?;
         let Some(format) = check.explain else {
             print_warnings(&warnings)?;
-            check_owner_reads_file(&sourced.config, &sourced.values)?;
-            return check_config(&sourced.config);
+            return check_config(&sourced.config, &sources);
         };
         let mut out = io::stdout().lock();
         for value in &sourced.values {
@@ -82,11 +81,12 @@ impl Check {
 }
 
 fn check_upgrade(sources: &Sources) -> anyhow::Result<ExitCode> {
-    let (sourced, warnings) = sources.clone().or_file(INSTALLED.as_ref()).read_with_warnings()?;
+    let sources = sources.clone().or_file(INSTALLED.as_ref());
+    let (sourced, warnings) = sources.read_with_warnings()?;
     print_warnings(&warnings)?;
 
     let config = sourced.config;
-    check_owner_reads_file(&config, &sourced.values)?;
+    check_owner_reads_file(&config, &sources)?;
     check_files(&config)?;
     let checked = print_valid(&config, &[])?;
     if config.store.postgres.is_some() {
@@ -118,7 +118,8 @@ pub(super) fn print_warnings(warnings: &[String]) -> io::Result<()> {
 }
 
 /// Checks the files, the data directory, the databases and the bucket that a successfully parsed configuration names.
-pub(super) fn check_config(config: &Config) -> anyhow::Result<ExitCode> {
+pub(super) fn check_config(config: &Config, sources: &Sources) -> anyhow::Result<ExitCode> {
+    check_owner_reads_file(config, sources)?;
     check_files(config)?;
     let directory = data_directory::check(config)?;
     let databases = crate::database::check_reachable(config)?;
@@ -135,21 +136,17 @@ pub(super) fn check_config(config: &Config) -> anyhow::Result<ExitCode> {
 
 /// Warns root if the owner of the data directory cannot read the configuration file. `serve` reads the file before it changes to that
 /// user, so the server would start, but fail at a reload and end at a restart.
-fn check_owner_reads_file(config: &Config, values: &[Explained]) -> anyhow::Result<()> {
+fn check_owner_reads_file(config: &Config, sources: &Sources) -> anyhow::Result<()> {
     let data = &config.server.data;
-    let file = values.iter().find_map(|setting| match &setting.origin {
-        SettingOrigin::File(name, _) => Some(Path::new(&**name)),
-        _ => None,
-    });
     // A pipe cannot be opened again.
     let (Some(file), Some(owner)) = (
-        file.filter(|file| file.is_file()),
+        sources.file().filter(|file| file.is_file()),
         privileges::other_owner_name(data),
     ) else {
         return Ok(());
     };
 
-    if let Err(error) = privileges::as_owner(data, || Ok(File::open(file)))? {
+    if let Err(error) = privileges::as_owner(data, || Ok(File::open(&file)))? {
         let file = file.display();
         print_warnings(&[format!(
             "cannot read {file} as the user {owner}, so the server cannot reload or restart: {error}"
@@ -170,12 +167,18 @@ fn check_files(config: &Config) -> anyhow::Result<()> {
     let mut warnings = certificate::check(config)?;
 
     // This is no error, because a service manager can give the server groups that the user does not have.
-    if let Err(error) = privileges::as_owner(data, || certificate::check(config)) {
-        warnings.extend(
-            format!("{error:#}")
-                .lines()
-                .map(|line| format!("{line},{as_whom}")),
-        );
+    // The CA files are also checked alone, because an unreadable certificate would hide their warnings.
+    let mut of_owner = BTreeSet::new();
+    for check in [certificate::check_authorities, certificate::check] {
+        match privileges::as_owner(data, || check(config)) {
+            Ok(lines) => of_owner.extend(lines),
+            Err(error) => of_owner.extend(format!("{error:#}").lines().map(str::to_owned)),
+        }
+    }
+    for line in of_owner {
+        if !warnings.contains(&line) {
+            warnings.push(format!("{line},{as_whom}"));
+        }
     }
 
     for row in secrets::secret_rows(config) {

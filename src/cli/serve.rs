@@ -51,7 +51,7 @@ impl Serve {
         let config = &loaded.sourced.config;
         if self.validate_only {
             check::print_warnings(&loaded.warnings)?;
-            return check::check_config(config);
+            return check::check_config(config, &self.sources);
         }
 
         // Drop root privileges before the log and the store are opened, so that their files belong to the unprivileged user.

@@ -258,18 +258,24 @@ async fn check_config_reads_secrets_and_keys_as_the_user_of_the_server() -> Resu
         &format!("tls.key={}", pem.display()),
     ]);
 
-    program.home.write_config("smtp.max_errors = 5")?;
+    let authority = here.join("authority.pem");
+    fs::write(&authority, made.cert.pem())?;
+    program
+        .home
+        .set(&[&format!("alerts.ca_file={}", authority.display())]);
+    program.home.write_config("")?;
 
-    let files = ["heartbeat", "tls.pem", "angarium.toml"];
     for (mode, is_refused) in [(0o600, true), (0o644, false)] {
-        for file in files {
+        for file in ["heartbeat", "tls.pem", "authority.pem", "angarium.toml"] {
             fs::set_permissions(here.join(file), fs::Permissions::from_mode(mode))?;
         }
-        let said = program.run("check config").await?;
 
-        for file in files {
-            let is_warning = |line: &str| line.contains(file) && line.contains("as the user nobody");
-            assert_eq!(said.lines().any(is_warning), is_refused, "{file}: {said}");
+        for command in ["check config", "serve --validate-only"] {
+            let said = program.run(command).await?;
+            for name in ["heartbeat", "tls.pem", "alerts.ca_file", "angarium.toml"] {
+                let is_warning = |line: &str| line.contains(name) && line.contains("as the user nobody");
+                assert_eq!(said.lines().any(is_warning), is_refused, "{name}: {said}");
+            }
         }
     }
     Ok(())

@@ -59,6 +59,13 @@ def each_form_of_a_certificate_or_key_is_named_with_a_remedy_that_works(site):
         assert "the configuration is valid;" in run(site, line.replace("FILE", "NEW.pem"))
 
 
+def each_missing_file_of_authorities_is_named(site):
+    for setting in "acme.ca", "alerts.ca_file", "secrets.ca_file", "webhooks.ca_file":
+        assert f"warning: {setting}" in run(site, f"check config --set {setting}=missing.pem")
+    for setting in "outbound.ca_file", "web.smime_ca_file":
+        assert setting in run(site, f"check config --set {setting}=missing.pem", status=1)
+
+
 def a_data_directory_that_serve_refuses_is_not_valid(site):
     def refuses(data, cause, settings=""):
         said = run(site, f"check config {settings}", data, status=1)
@@ -149,6 +156,7 @@ def proxy_addresses_become_aliases(site):
 
 CHECKS = [
     each_form_of_a_certificate_or_key_is_named_with_a_remedy_that_works,
+    each_missing_file_of_authorities_is_named,
     a_data_directory_that_serve_refuses_is_not_valid,
     a_data_directory_of_another_user_is_not_checked,
     a_command_says_what_to_do_while_another_has_the_store,
