@@ -50,11 +50,12 @@ pub(crate) fn answer_schema(endpoint: &Endpoint) -> Value {
         .and_then(Value::as_object)
         .into_iter()
         .flatten();
+    let required = schema.get("required").and_then(Value::as_array);
     for (name, property) in properties.filter(|(name, _)| !["items", "next"].contains(&name.as_str())) {
-        join(
-            &mut page,
-            json!({"properties": {name: property}, "required": [name]}),
-        );
+        join(&mut page, json!({"properties": {name: property}}));
+        if required.is_some_and(|required| required.iter().any(|it| it == name)) {
+            join(&mut page, json!({"required": [name]}));
+        }
     }
     page
 }
