@@ -99,7 +99,7 @@ pub fn tls_files(config: &Config) -> Result<TlsFiles, Vec<String>> {
             move || self_signed_rsa::read(&data)
         };
         let make = move || self_signed_rsa::read_or_make(&data, hostname.as_str());
-        certificates = certificates.map(|all| all.with_rsa_on_demand(read, make));
+        certificates = certificates.map(|all| all.with_first_as_last_resort().with_rsa_on_demand(read, make));
     }
     Ok(TlsFiles {
         certificates,

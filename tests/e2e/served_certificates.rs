@@ -45,11 +45,14 @@ fn self_signed(name: &str) -> Result<String> {
     Ok(key.serialize_pem() + &for_name(name)?.self_signed(&key)?.pem())
 }
 
-/// Starts a server whose system trusts `trusted`. `files` has the default certificate, and then further ones. Returns the result of the
-/// check in `today`, and the level of its problem, if there is one.
+/// Starts a server whose system trusts `trusted`. `files` has the content of the files of `[tls]` and of a further section; an empty
+/// text leaves its section out. Returns the result of the check in `today`, and the level of its problem, if there is one.
 async fn judge(trusted: &Authority, files: &[String], settings: &[&str]) -> Result<(String, Option<String>)> {
     let program = crate::program(settings)?;
     for (section, content) in ["tls", "certificates.second"].into_iter().zip(files) {
+        if content.is_empty() {
+            continue;
+        }
         let file = program.home.path().join(section);
         fs::write(&file, content)?;
         program.home.set(&[
@@ -172,6 +175,17 @@ async fn today_judges_the_certificate_that_each_client_gets() -> Result<()> {
         let (result, found) = judge(&trusted, &files, settings).await?;
         crate::has(&result, &[expected]);
         assert_eq!(found.as_deref(), level, "{result}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_file_for_the_host_name_is_preferred_to_the_own_self_signed_certificate() -> Result<()> {
+    let trusted = root("Trusted")?;
+    for name in ["mail.example.org", "*.example.org"] {
+        let files = [String::new(), issue(&for_name(name)?, &trusted)?];
+        let judged = judge(&trusted, &files, &["server.hostname=mail.example.org"]).await?;
+        assert_eq!(judged, ("1 is valid".to_owned(), None));
     }
     Ok(())
 }

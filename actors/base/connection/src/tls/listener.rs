@@ -67,6 +67,20 @@ impl Certificates {
         }
     }
 
+    /// Prefers the other certificates to the first one, wherever they have its name. This is for a self-signed first certificate.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_first_as_last_resort(mut self) -> Self {
+        self.by_name.retain(|name, indexes| {
+            if self.all.iter().skip(1).any(|other| other.covers(name)) {
+                indexes.retain(|index| *index != 0);
+            }
+            !indexes.is_empty()
+        });
+        self.fallback.rotate_left(1);
+        self
+    }
+
     /// Adds an RSA certificate beside the first one. `make` is called when the first client needs the certificate. `read` finds
     /// a certificate that `make` has stored earlier. Both functions may block.
     #[must_use]
@@ -304,12 +318,13 @@ impl ListenerTls {
         self.serves_senders && issued.is_some_and(|(name, _)| self.issued.get_rsa(name).is_some())
     }
 
-    /// The RSA certificate that is generated on demand, as a substitute for `chosen`. Only the listener's first certificate has such a
-    /// substitute.
+    /// The RSA certificate that is generated on demand, as a substitute for `chosen`. Only the certificates for unknown host names have
+    /// such a substitute.
     ///
     /// TLSA records are not consulted: the client cannot use the chosen certificate, so its handshake would fail without this one.
     async fn lazy_rsa_beside(&self, chosen: &Certificate) -> Option<ConfiguredCertificate> {
-        if self.certificates.all.first() != Some(chosen) {
+        let Certificates { all, fallback, .. } = &self.certificates;
+        if !fallback.iter().any(|index| all.get(*index) == Some(chosen)) {
             return None;
         }
         let certificate = self.certificates.lazy_rsa.as_ref()?.get().await?;
