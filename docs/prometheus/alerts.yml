@@ -67,7 +67,7 @@ groups:
         for: 1m
         keep_firing_for: 5m
         labels: {severity: "{{ if gt $value 1.0 }}critical{{ else }}warning{{ end }}"}
-        annotations: {summary: "A certificate expires soon, or cannot be ordered", evidence: "angarium certificate list"}
+        annotations: {summary: "A certificate expires soon, cannot be ordered, or is refused by clients", evidence: "angarium certificate list"}
       - alert: AngariumHeld
         expr: angarium_alerts_level{rule="held"} > 0
         for: 1m
