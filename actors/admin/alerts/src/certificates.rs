@@ -72,8 +72,8 @@ fn add_dates_and_orders(report: &mut DailyReport, rows: &[CertificateRow]) {
     }
 }
 
-/// Adds the faults that no operator can want. A self-signed certificate or a private authority may be intended, and so may a default
-/// certificate for another name.
+/// Reports a problem for each served certificate that TLS clients reject. Three cases may be intended, and are not reported as problems:
+/// a self-signed certificate, a private CA, and any fault that only clients without SNI see.
 fn add_refused_by_clients(report: &mut DailyReport, rows: &[CertificateRow], faulty: &[ServedCertificate]) {
     for served in faulty.iter().filter(|served| served.is_asked_for) {
         let is_ordered = rows
@@ -81,9 +81,9 @@ fn add_refused_by_clients(report: &mut DailyReport, rows: &[CertificateRow], fau
             .any(|row| row.source == "acme" && row.name == served.name);
         let (cause, is_error) = match served.fault {
             ServedFault::Chain(ChainFault::SelfSigned | ChainFault::UnknownIssuer(_)) => continue,
-            // The dates of all certificates have a check of their own.
+            // `add_dates_and_orders` reports certificates that have expired or are not valid yet.
             ServedFault::Outdated => continue,
-            // A new name waits for its first order, whose failure is a problem of its own.
+            // A new host name has no ACME certificate yet. If the order fails, `add_dates_and_orders` reports that.
             ServedFault::OtherName if is_ordered => continue,
             ServedFault::OtherName => ("other name", false),
             ServedFault::ExpiringIssuer(_) => ("expiring issuer", false),
@@ -132,7 +132,7 @@ fn summarise(rows: &[CertificateRow], faulty: &[ServedCertificate]) -> String {
     }
 }
 
-/// Describes a faulty certificate in a sentence that lacks its first word, the article.
+/// Describes a faulty certificate. The caller puts "The" or "the" before the text.
 fn describe(served: &ServedCertificate) -> String {
     let name = &served.name;
     let subject = if served.is_asked_for {

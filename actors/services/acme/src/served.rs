@@ -13,12 +13,12 @@ use runtime::admin::AdminContext;
 
 use crate::renewal::MAX_WARNING;
 
-/// A certificate that clients get for a host name of the server, and that they refuse, or soon will.
+/// A certificate that the server presents for one of its host names, and that TLS clients reject or will soon reject.
 #[doc(hidden)]
 pub struct ServedCertificate {
     /// The host name that clients expect in the certificate.
     pub name: String,
-    /// Whether the clients ask for that name in the handshake (SNI).
+    /// Whether clients send the host name in SNI. False for the default certificate, which clients without SNI get.
     pub is_asked_for: bool,
     /// What is wrong with the certificate.
     pub fault: ServedFault,
@@ -32,9 +32,9 @@ pub enum ServedFault {
     OtherName,
     /// The certificate has expired, or is not valid yet.
     Outdated,
-    /// The chain needs the certificate of this issuer, which expires soon, and earlier than the server's certificate.
+    /// A CA certificate of the chain expires soon, and before the server certificate. The text is the subject of that CA.
     ExpiringIssuer(String),
-    /// The chain is faulty now.
+    /// TLS clients already reject the certificate chain, for this reason.
     Chain(ChainFault),
 }
 
@@ -75,7 +75,7 @@ pub async fn faulty_served_certificates(context: &AdminContext) -> Result<Vec<Se
     Ok(supervision::blocking(move || clients.into_iter().filter_map(judge).collect()).await)
 }
 
-/// The host name in `web.url`, if browsers get its certificate from this server, and not from a reverse proxy.
+/// The host name of `web.url`, if this server terminates TLS for it. `None` behind a reverse proxy, and for an IP address.
 fn web_host(config: &Config) -> Option<String> {
     let mut listeners = config.listeners.values();
     let serves_https = listeners.any(|it| it.protocol == Protocol::Web && it.tls != TlsMode::None);
@@ -83,7 +83,7 @@ fn web_host(config: &Config) -> Option<String> {
     (serves_https && config.web.proxies.is_empty() && host.parse::<IpAddr>().is_err()).then_some(host)
 }
 
-/// Why a client that expects `name` refuses the certificate. Blocks.
+/// Why a TLS client that connects to the host `name` rejects the certificate. Blocks the thread while it reads the system's CA store.
 fn find_fault(certificate: &Certificate, name: &str, now: Timestamp) -> Option<ServedFault> {
     if certificate.is_self_signed() {
         return Some(ServedFault::Chain(ChainFault::SelfSigned));
@@ -95,7 +95,7 @@ fn find_fault(certificate: &Certificate, name: &str, now: Timestamp) -> Option<S
         return Some(ServedFault::Outdated);
     }
 
-    // Most certificates pass with the built-in authorities, and reading those of the system takes milliseconds.
+    // Try the built-in root CAs first: they verify most certificates, and reading the system's CA store is slow.
     let (soon, public) = (now + MAX_WARNING, net::public_roots());
     if [now, soon]
         .into_iter()

@@ -399,8 +399,8 @@ impl OpenAlert {
         true
     }
 
-    /// Makes the alert due again for each receiver that knows another cause than the one that two rounds in a row have found. Causes
-    /// that take turns are sent at most once in each period of `alerts.resolve_after`.
+    /// Sends the alert again to each receiver that was told a different cause. The new cause must be found in two consecutive checks. If
+    /// causes alternate, the alert is sent again at most once in each period of `alerts.resolve_after`.
     fn follow_cause(&mut self, found: &Symptom, config: &Config, now: Timestamp) {
         let Some(cause) = &found.cause else { return };
         let pause = config.alerts.resolve_after;

@@ -1,4 +1,4 @@
-//! Tells why clients would refuse the chain of a certificate.
+//! Finds the reasons for which TLS clients would reject a certificate chain.
 //!
 //! This server cannot know which private certificate authorities its clients trust. So the chain of a replacement is compared with the
 //! chain in use:
@@ -20,7 +20,7 @@ use x509_parser::{certificate::X509Certificate, extensions::ParsedExtension, par
 
 use super::Certificate;
 
-/// Why a client refuses a certificate, apart from the certificate's own names and dates.
+/// Why a TLS client rejects a certificate chain. The host names and the validity period of the server certificate are not checked.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChainFault {
@@ -28,7 +28,7 @@ pub enum ChainFault {
     SelfSigned,
     /// The extended key usage of the certificate lacks serverAuth.
     NotForServers,
-    /// The chain needs the certificate of this issuer, which has expired or is not valid yet.
+    /// A CA certificate of the chain has expired or is not valid yet. The text is the subject of that CA.
     OutdatedIssuer(String),
     /// The chain ends at this issuer, which is not among the trusted authorities. Clients that know the issuer accept the chain.
     UnknownIssuer(String),
@@ -50,7 +50,7 @@ pub fn find_chain_fault(
         return Some(ChainFault::NotForServers);
     }
 
-    // Outside of the certificate's own period, no chain would be trusted.
+    // Verify within the validity period of the server certificate, so that its expiry is not mistaken for an unknown issuer.
     let (from, until) = certificate.period();
     let at = at.min(until).max(from);
     if is_trusted(certificate, roots, at) {

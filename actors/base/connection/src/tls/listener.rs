@@ -67,7 +67,8 @@ impl Certificates {
         }
     }
 
-    /// Prefers the other certificates to the first one, wherever they have its name. This is for a self-signed first certificate.
+    /// Makes the first certificate the last choice for each host name that another certificate covers too. The server uses this when its
+    /// first certificate is self-signed.
     #[doc(hidden)]
     #[must_use]
     pub fn with_first_as_last_resort(mut self) -> Self {
@@ -106,8 +107,8 @@ impl Certificates {
         &self.all
     }
 
-    /// The certificate that a client gets if it asks for this host name, and supports every type of key. An empty name stands for a
-    /// client that asks for none.
+    /// The certificate that the server presents to a client that sends `name` in SNI, and supports every key type. `name` is empty for
+    /// a client without SNI. `issued` has the certificates from ACME.
     #[doc(hidden)]
     #[must_use]
     pub fn served_for(&self, name: &str, issued: &IssuedCertificates) -> Option<Certificate> {
@@ -117,7 +118,10 @@ impl Certificates {
         }
     }
 
-    /// The issued certificate for a host name, with the name under which it is kept. `None` if one of these certificates is used instead.
+    /// The ACME certificate to present for a host name, with its key in `issued`. `None` means that a certificate from a file is used.
+    ///
+    /// The order of preference is: the ACME certificate of that name, a certificate file that covers the name, and the default ACME
+    /// certificate.
     fn issued_for<'a>(&self, name: &'a str, issued: &IssuedCertificates) -> Option<(&'a str, Certificate)> {
         if let Some(certificate) = issued.get(name) {
             return Some((name, certificate));
@@ -318,8 +322,8 @@ impl ListenerTls {
         self.serves_senders && issued.is_some_and(|(name, _)| self.issued.get_rsa(name).is_some())
     }
 
-    /// The RSA certificate that is generated on demand, as a substitute for `chosen`. Only the certificates for unknown host names have
-    /// such a substitute.
+    /// The self-signed RSA certificate that is generated on demand, for a client that cannot use `chosen`. `None` unless `chosen` is one of
+    /// the default certificates, which clients get for unknown host names.
     ///
     /// TLSA records are not consulted: the client cannot use the chosen certificate, so its handshake would fail without this one.
     async fn lazy_rsa_beside(&self, chosen: &Certificate) -> Option<ConfiguredCertificate> {
